@@ -95,6 +95,8 @@ class Writes:
         """The acknowledged writes that were missing when read back. Each write is an SADD, and is listed as
         "KEY: MEMBER".
         """
+        self.checked = 0
+        """The number of acknowledged writes that were read back."""
         self._connect = connect
         self._wait_ok = wait_ok
         self._interval_s = interval_s
@@ -173,16 +175,22 @@ class Writes:
         ones in `lost`.
         """
         self._wait_ok()
-        wait_until("the written keys to be readable", self._read_back, _TIMEOUT_S)
+        wait_until("the written keys to be readable", self.read_back, _TIMEOUT_S)
 
-    def _read_back(self) -> str:
+    def read_back(self) -> str:
+        """Tries once to update `lost` and `checked`, even while the clients write. Returns why that failed,
+        or "".
+        """
         from redis.exceptions import RedisClusterException, RedisError
 
+        # Count first, or a write that is acknowledged after its key was read would seem lost.
+        counts = [(shard, shard.acknowledged) for shard in self._shards]
         try:
             with closing(self._connect()) as client:
-                self.lost = [each for shard in self._shards for each in _missing(client, shard)]
-        except (RedisError, RedisClusterException) as error:
-            return str(error)
+                self.lost = [each for shard, end in counts for each in _missing(client, shard, end)]
+        except (RedisError, RedisClusterException, OSError, AttributeError) as error:  # As in _write().
+            return str(error) or type(error).__name__
+        self.checked = sum(end for _, end in counts)
         return ""
 
     def clear(self) -> None:
@@ -232,10 +240,8 @@ def _keys_in(slots: frozenset[int], name: str) -> list[str]:
     return list(islice((key for key in keys if key_slot(key.encode()) in slots), min(KEYS, len(slots))))
 
 
-def _missing(client: RedisCluster, shard: _Shard) -> list[str]:
+def _missing(client: RedisCluster, shard: _Shard, end: int) -> list[str]:
     kept = {key: {int(member) for member in client.smembers(key)} for key in shard.keys}
     return [
-        f"{shard.key(number)}: {number}"
-        for number in range(shard.acknowledged)
-        if number not in kept[shard.key(number)]
+        f"{shard.key(number)}: {number}" for number in range(end) if number not in kept[shard.key(number)]
     ]

@@ -1,8 +1,11 @@
 from __future__ import annotations
 
 import json
+import os
 import shutil
+import signal
 from collections.abc import Iterator
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -15,6 +18,7 @@ from starling.tools.lib.errors import AdminError
 from starling.tools.lib.local.cluster import HOST, LocalCluster
 from starling.tools.testing.existing import find_cluster
 from tests.e2e.cluster import RunningCluster
+from tests.support.waiting import until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("testing")]
 
@@ -43,6 +47,30 @@ def test_existing_cluster_is_restored_after_faults_from_the_dashboard(local: Loc
     assert [node.admin.call("DBSIZE") for node in cluster.nodes] == [0] * 6
     cluster.close()
     local.down()
+
+
+def test_on_exit_the_dashboard_undoes_only_its_own_faults(
+    local: LocalCluster, capsys: pytest.CaptureFixture[str]
+) -> None:
+    with closing(find_cluster((HOST, local.layout.port), NO_AUTH)) as cluster, ClusterPlay(cluster, []):
+        replicas = [node for node in cluster.nodes if node not in cluster.primaries()]
+        ours, by_hand, stopped = replicas
+        dirs = {node: next(each for each in local.node_dirs if each.port == node.port) for node in replicas}
+        for node in replicas:
+            node.kill()
+        for node in (by_hand, stopped):
+            local.start(dirs[node])
+            local.wait_until_serving(dirs[node])
+        pid = dirs[by_hand].pid()
+        dirs[by_hand].pidfile.unlink()
+        assert (by_hand.pid, stopped.pid) == (pid, dirs[stopped].pid())
+        dirs[by_hand].pidfile.write_text(f"{pid}\n")
+        by_hand.start()
+        os.kill(stopped.pid, signal.SIGKILL)
+        until("the node to exit", lambda: not stopped.is_running)
+    assert dirs[ours].pid()
+    assert (dirs[by_hand].pid(), dirs[stopped].pid()) == (pid, None)
+    assert f"{stopped} stays dead, because the dashboard did not stop it." in capsys.readouterr().out
 
 
 def test_clusters_that_could_not_be_restored_are_rejected(

@@ -153,11 +153,20 @@ const figure = (value, title, isBad = false) =>
     html("dt", {}, title),
   );
 
-function showLoad({ writes, lost, late, longest_wait_ms: wait, refusal }) {
+/** Never shows a plain number for writes that have not been read back since the last fault or recovery. */
+function lostFigure(lost, checked) {
+  if (checked !== null) return figure(lost, `lost of ${checked.toLocaleString("en")} checked`, lost > 0);
+  if (lost) return figure(`${lost.toLocaleString("en")} or more`, "lost, not checked yet", true);
+  const unknown = figure("not checked yet", "lost");
+  unknown.className = "unknown";
+  return unknown;
+}
+
+function showLoad({ writes, checked, lost, late, longest_wait_ms: wait, refusal }) {
   refused.textContent = refusal && `A client can't write now: ${refusal}`;
   load.replaceChildren(
     figure(writes, "writes acknowledged"),
-    figure(lost, "of them lost", lost > 0),
+    lostFigure(lost, checked),
     figure(late, "late"),
     figure(`${(wait / 1000).toFixed(1)} s`, "longest wait"),
   );

@@ -54,12 +54,15 @@ class Description(TypedDict):
 class Load(TypedDict):
     """Counters of the background clients that write to the cluster during `starling dashboard --play`.
 
-    `writes` counts acknowledged writes, `lost` those that later went missing, and `late` those that took more
-    than a second. `refusal` is the error with which writes are currently failing, if any.
+    `writes` counts acknowledged writes, and `late` those that took more than a second. `checked` counts those
+    that were read back, and `lost` the missing ones among them. `checked` is None from any fault or recovery
+    until the next successful read, and `lost` is then only a lower bound. `refusal` is the error with which
+    writes are currently failing, if any.
     """
 
     is_running: bool
     writes: int
+    checked: int | None
     lost: int
     late: int
     longest_wait_ms: int

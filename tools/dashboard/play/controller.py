@@ -5,6 +5,7 @@ failure demos (scenes), and keeps clients writing to detect data loss.
 from __future__ import annotations
 
 import threading
+import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
@@ -18,8 +19,10 @@ from starling.tools.faults.page import Page, read_page
 from starling.tools.faults.player import Player
 from starling.tools.faults.scenario import HEAL, Step, read_scenario
 from starling.tools.lib.client.connection import show
+from starling.tools.lib.console.output import say
 from starling.tools.lib.errors import AdminError
 from starling.tools.testing.cluster import Cluster
+from starling.tools.testing.existing import ExistingCluster
 from starling.tools.testing.network import NETWORK_FAULTS
 from starling.tools.testing.node import TIMEOUT_S, Node
 from starling.tools.testing.running import RunningCluster
@@ -27,6 +30,7 @@ from starling.tools.testing.running import RunningCluster
 COURSE = Path(__file__).parent / "course"
 if not COURSE.is_dir():  # A source tree without symbolic links.
     COURSE = Path(__file__).resolve().parents[3] / "docs" / "course"
+_POLL_S = 0.25
 _CHECK_EVERY_S = 60.0
 _CHECK = "check the writes"
 
@@ -59,7 +63,7 @@ class ClusterPlay:
 
     def __init__(self, cluster: RunningCluster, pages: Sequence[Page]) -> None:
         self._cluster = cluster
-        self._is_own = is_own = isinstance(cluster, Cluster)
+        is_own = isinstance(cluster, Cluster)
         impossible = NETWORK_FAULTS if cluster.network is None else frozenset()
         impossible |= {"move-slots", "rebalance"} if cluster.is_unsharded else set()
         is_managed = cluster.autopilot.is_on
@@ -90,20 +94,33 @@ class ClusterPlay:
 
     def __exit__(self, *_: object) -> None:
         self._has_ended.set()
-        if not self._is_own:
-            with self._lock:
-                self._cluster.heal()
-        self._checker.join()  # A running check starts new writers, and reads the keys that end() deletes.
-        self._load.end()
+        try:
+            if isinstance(self._cluster, ExistingCluster):
+                self._release(self._cluster)
+        finally:
+            self._checker.join()  # A running check starts new writers, and reads the keys that end() deletes.
+            self._load.end()
+
+    def _release(self, cluster: ExistingCluster) -> None:
+        say("Healing the cluster ...")
+        with self._lock:
+            left = cluster.release()
+        for node in left:
+            say(f"{node.port} stays {_state_of(node)}, because the dashboard did not stop it.")
+        if not left:
+            say("All nodes are running again.")
 
     def _check_periodically(self) -> None:
-        """Once a minute, if no fault is active, checks that the background clients' writes still exist and
-        then deletes their keys, which would otherwise fill the memory.
+        """Keeps the count of lost writes current. Once a minute, if no fault is active, it also deletes the
+        checked keys, which would otherwise fill the memory.
         """
-        while not self._has_ended.wait(_CHECK_EVERY_S):
-            if not self._faults():
+        checked_s = time.monotonic()
+        while not self._has_ended.wait(_POLL_S):
+            self._load.read_back()
+            if time.monotonic() >= checked_s + _CHECK_EVERY_S and not self._faults():
                 with suppress(AdminError), self._exclusive(_CHECK):
                     self._load.check()
+                checked_s = time.monotonic()
 
     @contextmanager
     def _exclusive(self, what: str, timeout_s: float = 2.0) -> Iterator[None]:
@@ -260,8 +277,8 @@ class ClusterPlay:
         for step in scene.page.parts[scene.step].steps:
             self._doing = step.text
             self._play_step(step)
-        if self._load.lost:
-            raise AdminError(f"{self._load.lost} acknowledged writes are lost")
+            if step.action == HEAL and self._load.lost:
+                raise AdminError(f"{self._load.lost} acknowledged writes are lost")
         scene.is_over = scene.step == len(scene.page.parts) - 1
 
     def _play_step(self, step: Step) -> None:

@@ -28,8 +28,6 @@ def play_session(where: Address | None, access: Access) -> Iterator[tuple[Addres
     context = _temporary_cluster() if where is None else _existing_cluster(where, access)
     with context as cluster, ClusterPlay(cluster, course()) as play:
         yield cluster.nodes[0].admin.address, play
-        if where is not None:
-            say("Healing the cluster ...")
 
 
 @contextmanager
@@ -54,4 +52,3 @@ def _existing_cluster(where: Address, access: Access) -> Iterator[RunningCluster
     say("Background clients write keys with the prefix starling:writes: and delete them on exit.")
     with closing(cluster):
         yield cluster
-        say("All nodes are running again.")

@@ -16,6 +16,10 @@ def test_writes_are_counted_verified_and_deleted(starling_cluster: Cluster) -> N
     with starling_cluster.client() as client:
         first = set(client.scan_iter("starling:writes:*"))
         assert first
+        assert load.to_json()["checked"] is None
+        load.read_back()
+        assert load.to_json()["checked"]
+        assert load.lost == 0
         client.delete(*first)
         load.check()
         assert load.lost > 0
@@ -23,7 +27,9 @@ def test_writes_are_counted_verified_and_deleted(starling_cluster: Cluster) -> N
         load.begin()
         assert load.lost == 0
         primary = starling_cluster.primary_of("a")
+        load.read_back()
         primary.kill()
+        assert load.to_json()["checked"] is None
         starling_cluster.wait_failover()
         until("a late write", lambda: load.to_json()["late"])
         load.check()
