@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from itertools import islice
 from typing import Any, NamedTuple
 
 from starling.cluster.search.indexing.extraction import JsonPaths
@@ -21,28 +20,30 @@ class Unindexed(NamedTuple):
 
 
 def unindexed(index: Index, database: Keyspace) -> Unindexed | None:
+    """Monitors ask every second, so it parses as little as possible: a large document takes seconds."""
     contents = index.contents
-    if not contents.failures.count:
-        return None
-    # A document that cannot even be read is not in `rejected`, so only the last failure names it.
-    for key in (contents.failures.key, *islice(reversed(contents.rejected), 1)):
-        entry = database.stored(key)
-        if entry is not None and index.is_document(key) and (error := _error(index, key, entry.value)):
-            return Unindexed(len(contents.rejected) + (key not in contents.rejected), key, error)
+    last, rejected = contents.failures, contents.rejected
+    if last.count and index.is_document(last.key) and contents.ids.get(last.key) is None:
+        # A document that cannot even be read is not in `rejected`, so only the last failure names it.
+        return Unindexed(len(rejected) + (last.key not in rejected), last.key, last.message)
+    if rejected:
+        entry = database.stored(key := next(reversed(rejected)))
+        if entry is not None and index.is_document(key) and (error := _error(index, entry.value)):
+            return Unindexed(len(rejected), key, error)
     return None
 
 
-def _error(index: Index, key: bytes, document: Any) -> str:
-    """Parses the document again, which spares the index a message for each rejected key."""
+def _error(index: Index, document: Any) -> str:
+    """Parses the fields that have ever failed, which spares the index a message for each rejected key."""
     contents, is_json = index.contents, index.schema.is_json
-    names = [field.identifier for field in contents.indexed]
+    fields = [each for each in contents.indexed if contents.field_failures[each.name].count]
+    names = [field.identifier for field in fields]
     try:
         values: list[Any] = JsonPaths(names).matches(document) if is_json else [*map(document.get, names)]
-        for field, value in zip(contents.indexed, values, strict=True):
-            if value is not None and key in contents.rejected:
-                for structure in (contents.fields[field.name], contents.sort_texts.get(field.name)):
-                    if structure is not None:
-                        (structure.from_json if is_json else structure.from_hash)(value)
+        for field, value in zip(fields, values, strict=True):
+            for structure in (contents.fields[field.name], contents.sort_texts.get(field.name)):
+                if value is not None and structure is not None:
+                    (structure.from_json if is_json else structure.from_hash)(value)
     except (CommandError, NotIndexable) as error:
         return str(error)
     return ""

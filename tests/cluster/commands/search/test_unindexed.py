@@ -2,6 +2,7 @@
 
 import pytest
 
+from starling.cluster.search.indexing import unindexed
 from tests.support.local import Local
 
 
@@ -27,3 +28,25 @@ def test_a_document_is_listed_until_it_is_repaired_or_deleted(kind):
     local.call("DEL", "b")
     local.call("SET", "a", "no document")
     assert listed(local) == []
+
+
+def test_the_last_failure_is_listed_without_parsing_its_document(monkeypatch):
+    local = Local()
+    local.call("FT.CREATE", "i", "SCHEMA", "n", "NUMERIC")
+    local.call("HSET", "a", "n", "text")
+    monkeypatch.delattr(unindexed, "_error")
+    assert listed(local) == [[1, b"i", b"a", b"Invalid numeric value: 'text'"]]
+    local.call("HSET", "a", "n", "1")
+    assert listed(local) == []
+
+
+def test_only_fields_that_have_failed_are_parsed_again():
+    local = Local()
+    local.call("FT.CREATE", "i", "SCHEMA", "body", "TEXT", "n", "NUMERIC")
+    for key in "ab":
+        local.call("HSET", key, "body", "valid", "n", "text")
+        listed(local)
+    local.call("DEL", "b")
+    local.call("FT.SEARCH", "i", "*")
+    local.server.search.indexes[b"i"].contents.fields[b"body"] = object()  # It has no parser.
+    assert local.call("FT._UNINDEXED") == [[1, b"i", b"a", b"Invalid numeric value: 'text'"]]
