@@ -8,7 +8,7 @@ from contextlib import closing, suppress
 from dataclasses import replace
 
 from starling.tools.lib.client.connection import Access, Client, ServerError, info, parse_fields, show
-from starling.tools.lib.client.releases import is_too_old
+from starling.tools.lib.client.releases import has_async_defaults, is_too_old
 from starling.tools.lib.client.waiting import clock_s, sleep_unless
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.health.autopilot_status import (
@@ -27,7 +27,7 @@ from starling.tools.lib.nodes.migrations import Dialect, running_migrations
 from starling.tools.lib.nodes.sickness import ENDED_BY, SICKNESS
 from starling.tools.lib.nodes.topology import UNUSABLE_FLAGS, LineCache, parse_nodes, read_view
 from starling.tools.lib.nodes.unindexed import read_unindexed
-from starling.tools.lib.settings.state import read_settings
+from starling.tools.lib.settings.state import read_directives, read_settings
 
 _THREADS_MAX = 32
 _TIMEOUT_S = 5.0
@@ -140,7 +140,7 @@ def read_standalone(client: Client, *, with_details: bool = True) -> NodeReport:
     except ServerError as error:
         return _busy_report(client) if error.code == "BUSY" else NodeReport(refusal=error.reply)
     if with_details:
-        found = replace(found, settings=read_settings(client))
+        found = replace(found, settings=read_directives(client))
     return _with_unindexed(client, found)
 
 
@@ -151,7 +151,9 @@ def _busy_report(client: Client) -> NodeReport:
 
 def _with_unindexed(client: Client, node: NodeReport) -> NodeReport:
     usage = index_usage(node.fields)
-    return replace(node, unindexed=read_unindexed(client)) if usage and usage.failures else node
+    if not (usage and usage.failures) or has_async_defaults(node.fields):  # 1.4 lacks the command.
+        return node
+    return replace(node, unindexed=read_unindexed(client))
 
 
 def _read_members(client: Client, access: Access) -> AutopilotStatus:

@@ -28,7 +28,7 @@ def _archive(report: ClusterReport) -> Fact:
 
 
 def _writes(report: ClusterReport) -> Fact:
-    """It says "safe" only of what the primaries have reported."""
+    """It says "safe" only of what the nodes have reported."""
     owners = report.owners
     if unknown := [each for each in owners if "role" not in report.of(each).fields]:
         return Fact("writes", f"unknown: no report from {names(unknown)}", "warn")
@@ -39,7 +39,8 @@ def _writes(report: ClusterReport) -> Fact:
     risks = []
     if any(_replicates_late(report, each) for each in owners):
         risks.append("a failover can lose acknowledged writes")
-    syncs = {_fsyncs(report.of(each)) for each in owners}
+    replicas = (each for owner in owners for each in report.replicas(owner))
+    syncs = {_fsyncs(node) for node in map(report.of, (*owners, *replicas)) if "role" in node.fields}
     if False in syncs:
         risks.append("a power cut can lose acknowledged writes")
     if risks:
@@ -56,8 +57,12 @@ def _has_replicas(report: ClusterReport, primary: MemberStatus) -> bool:
 
 
 def _replicates_late(report: ClusterReport, primary: MemberStatus) -> bool:
-    acks = report.of(primary).write_acks
-    return _has_replicas(report, primary) and (report.is_standalone or not acks.is_on)
+    return _has_replicas(report, primary) and not _has_write_acks(report.of(primary))
+
+
+def _has_write_acks(node: NodeReport) -> bool:
+    """A standalone node ignores the directive."""
+    return node.write_acks.is_on and node.fields.get("cluster_enabled") != "0"
 
 
 def _is_alone(report: ClusterReport, primary: MemberStatus) -> bool:
@@ -66,6 +71,8 @@ def _is_alone(report: ClusterReport, primary: MemberStatus) -> bool:
 
 def _fsyncs(node: NodeReport) -> bool | None:
     if not node.number("aof_enabled"):
+        return False
+    if node.directive("no-appendfsync-on-rewrite") == "yes" and not _has_write_acks(node):
         return False
     policy = node.directive("appendfsync")
     return None if policy is None else policy == "always"

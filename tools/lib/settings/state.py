@@ -114,6 +114,16 @@ def read_settings(client: Client, *, with_libraries: bool = False) -> NodeSettin
     return found
 
 
+def read_directives(client: Client) -> NodeSettings:
+    """Like read_settings() for a standalone node, which would count a CLUSTER request as an error."""
+    found = NodeSettings(show(client.address))
+    try:
+        found.values[DIRECTIVE] = parse_values(DIRECTIVE, client.call(*_REQUESTS[DIRECTIVE]))
+    except ServerError as error:
+        found.errors[DIRECTIVE] = str(error)
+    return found
+
+
 def _parse_files(reply: list[Any]) -> FileStatus:
     def values(pairs: list[Any], names: tuple[str, ...]) -> list[Any]:
         found = _fields(pairs)

@@ -1,0 +1,33 @@
+"""Tests when the writes of a cluster are called safe."""
+
+import pytest
+
+from starling.tools.lib.health.autopilot_status import AutopilotStatus, MemberStatus
+from starling.tools.lib.health.reports import ClusterReport, NodeReport
+from starling.tools.lib.health.safety import safety_facts
+from starling.tools.lib.settings.state import DIRECTIVE, NodeSettings
+
+
+def node(role, appendfsync, aof_enabled="1"):
+    directives = {"appendfsync": appendfsync, "no-appendfsync-on-rewrite": "yes"} if appendfsync else {}
+    fields = {"role": role, "aof_enabled": aof_enabled, "write_acks": "auto"}
+    return NodeReport(fields, settings=NodeSettings("", {DIRECTIVE: directives}))
+
+
+@pytest.mark.parametrize(
+    ("replica", "start"),
+    [
+        (node("slave", "always"), "safe: "),
+        (node("slave", "everysec"), "not safe: a power cut"),
+        (node("slave", "always", aof_enabled="0"), "not safe: a power cut"),
+        (node("slave", None), "unknown: "),
+    ],
+)
+def test_the_replicas_must_fsync_too(replica, start):
+    members = (
+        MemberStatus("a", "host", 1, role="primary", slots=16384),
+        MemberStatus("b", "host", 2, role="replica", primary="a"),
+    )
+    nodes = {"a": node("master", "always"), "b": replica}
+    report = ClusterReport(AutopilotStatus(myself="a", members=members), nodes, {})
+    assert safety_facts(report)[0].text.startswith(start)
