@@ -32,6 +32,8 @@ def _writes(report: ClusterReport) -> Fact:
     owners = report.owners
     if unknown := [each for each in owners if "role" not in report.of(each).fields]:
         return Fact("writes", f"unknown: no report from {names(unknown)}", "warn")
+    if loading := [each for each in owners if report.of(each).is_loading]:
+        return Fact("writes", f"unknown: still loading on {names(loading)}")
     if not owners:
         return Fact("writes", "none: no node has slots")
     if report.is_standalone and owners[0].link:
@@ -40,7 +42,8 @@ def _writes(report: ClusterReport) -> Fact:
     if any(_replicates_late(report, each) for each in owners):
         risks.append("a failover can lose acknowledged writes")
     replicas = (each for owner in owners for each in report.replicas(owner))
-    syncs = {_fsyncs(node) for node in map(report.of, (*owners, *replicas)) if "role" in node.fields}
+    nodes = (node for node in map(report.of, (*owners, *replicas)) if "role" in node.fields)
+    syncs = {_fsyncs(node) for node in nodes if not _opens_aof_later(node)}
     if False in syncs:
         risks.append("a power cut can lose acknowledged writes")
     if risks:
@@ -67,6 +70,11 @@ def _has_write_acks(node: NodeReport) -> bool:
 
 def _is_alone(report: ClusterReport, primary: MemberStatus) -> bool:
     return is_only_copy(report, primary) or not _has_replicas(report, primary)
+
+
+def _opens_aof_later(node: NodeReport) -> bool:
+    """A node has no open AOF while it loads data or gets a full sync, and acknowledges nothing meanwhile."""
+    return node.is_loading or bool(node.number("master_sync_in_progress"))
 
 
 def _fsyncs(node: NodeReport) -> bool | None:

@@ -8,10 +8,10 @@ from starling.tools.lib.health.safety import safety_facts
 from starling.tools.lib.settings.state import DIRECTIVE, NodeSettings
 
 
-def node(role, appendfsync, aof_enabled="1"):
+def node(role, appendfsync, aof_enabled="1", **more):
     directives = {"appendfsync": appendfsync, "no-appendfsync-on-rewrite": "yes"} if appendfsync else {}
     fields = {"role": role, "aof_enabled": aof_enabled, "write_acks": "auto"}
-    return NodeReport(fields, settings=NodeSettings("", {DIRECTIVE: directives}))
+    return NodeReport(fields | more, settings=NodeSettings("", {DIRECTIVE: directives}))
 
 
 @pytest.mark.parametrize(
@@ -21,6 +21,8 @@ def node(role, appendfsync, aof_enabled="1"):
         (node("slave", "everysec"), "not safe: a power cut"),
         (node("slave", "always", aof_enabled="0"), "not safe: a power cut"),
         (node("slave", None), "unknown: "),
+        (node("slave", "always", aof_enabled="0", loading="1"), "safe: "),
+        (node("slave", "always", aof_enabled="0", master_sync_in_progress="1"), "safe: "),
     ],
 )
 def test_the_replicas_must_fsync_too(replica, start):
@@ -31,3 +33,10 @@ def test_the_replicas_must_fsync_too(replica, start):
     nodes = {"a": node("master", "always"), "b": replica}
     report = ClusterReport(AutopilotStatus(myself="a", members=members), nodes, {})
     assert safety_facts(report)[0].text.startswith(start)
+
+
+def test_nothing_is_said_of_a_primary_that_is_loading():
+    members = (MemberStatus("a", "host", 1, role="primary", slots=16384),)
+    nodes = {"a": node("master", "always", aof_enabled="0", loading="1")}
+    report = ClusterReport(AutopilotStatus(myself="a", members=members), nodes, {})
+    assert safety_facts(report)[0].text == "unknown: still loading on host:1"
