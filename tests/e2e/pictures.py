@@ -71,7 +71,7 @@ def a_cluster_grows(file: Path) -> None:
     """Takes a screenshot of a self-managing cluster that has added a shard."""
     with tempfile.TemporaryDirectory() as data:
         with patch("tests.e2e.managed.free_port", return_value=PORT):
-            cluster = SeededCluster(Path(data), 10, tls=False)
+            cluster = SeededCluster(Path(data), 10, tls=False, real_defaults=True)
         with cluster:
             status = cluster.wait_for_shape(3, spares=4)
             cluster.starling(
@@ -93,7 +93,7 @@ def main(folder: Path) -> None:
         time.sleep(CURVES_S)
         a_scene(page, folder / "dashboard-play.png")
     with tempfile.TemporaryDirectory() as data:
-        cluster = RunningCluster(Path(data), port=PORT)
+        cluster = RunningCluster(Path(data), port=PORT, real_defaults=True)
         with (
             cluster,
             dashboard(cluster) as url,

@@ -58,7 +58,7 @@ ACTIONS = {
         frozenset({RUNNING, PAUSED, DEAD}),
     ),
     "move-slots": ActionSpec(
-        "Move slots", "Move slots to the primary with the fewest",
+        "Move", "Move slots to the primary with the fewest",
         [PRIMARY, _number("count", "slots", 500, SLOT_COUNT)], ("move-slots {count} {node}",), _ALIVE,
     ),
     "add-replica": ActionSpec(

@@ -144,7 +144,7 @@ class _Outages:
         text = f"{primary.name} is down, and no replica can take over: {'; '.join(reasons) or 'it has none'}"
         away = self._report.down_replicas(primary)
         if all(each.failover_blocked == "not-in-sync" for each in replicas):
-            text += ". It has the only in-sync copy, so the shard waits for it"
+            text += f". {primary.name} has the only in-sync copy, so the shard waits for it"
         resume = Remedy(
             f"Resume or reconnect {names(away)}: an in-sync replica takes over unless it loses data"
         )
