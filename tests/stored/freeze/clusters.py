@@ -52,6 +52,12 @@ def _fill(release: Release, clients: Sequence[Redis]) -> None:
     send_to_owners(owners, [*key_writes(release.version), *index_writes(release.version)])
     for owner in owners if release.version >= 2 else ():
         send_to_owners([owner], [("FUNCTION", "LOAD", "REPLACE", LIBRARY)])
+    if release.version >= 10:
+        for owner in owners:
+            send_to_owners([owner], [("SELECT", 15)])
+        send_to_owners(owners, key_writes(release.version))
+        for owner in owners:
+            run(owner, "SELECT 0")
 
 
 def _record(release: Release, clients: Sequence[Redis]) -> dict[str, Any]:
@@ -83,9 +89,10 @@ def _record(release: Release, clients: Sequence[Redis]) -> dict[str, Any]:
 def sharded(release: Release) -> dict[str, Any]:
     """Leaves the folder of `starling up` after `starling down`. One config file is rewritten."""
     has_tls = release.version >= 2
-    release.up(
-        *["--tls", "--secret"] * has_tls, requirepass=PASSWORD, masterauth=PASSWORD, slowlog_max_len=77
-    )
+    options = {"requirepass": PASSWORD, "masterauth": PASSWORD, "slowlog_max_len": 77}
+    if release.version >= 10:
+        options["cluster_databases"] = 16
+    release.up(*["--tls", "--secret"] * has_tls, **options)
     tls = release.folder / "tls" if has_tls else None
     clients = [connect(release.port + index, PASSWORD, tls) for index in range(6)]
     _fill(release, clients)

@@ -79,15 +79,20 @@ def server(release: Release) -> dict[str, Any]:
 
 
 def _archive(release: Release, client: Redis) -> None:
-    """Leaves an archive with a snapshot, and later writes in its log."""
+    """Leaves an archive with a snapshot, and later writes in merged and single segments."""
     archiver = release.spawn("archive", "run", release.address, "archive", "--interval", "100ms")
     wait("a restore point", lambda: release.spawn("archive", "verify", "archive").wait() == 0)
     run(client, "SELECT 2")
     send_to_owners([client], key_writes(release.version))
     run(client, "SELECT 0", "DEL string")
-    log = release.folder / "archive/log"
-    count = len([*log.iterdir()])
-    wait("later points", lambda: run(client, "INCR ticks") and len([*log.iterdir()]) > count + 3)
+    if release.version >= 10:
+        wait("a merge", lambda: run(client, "INCR ticks") and [*release.folder.glob("archive/merged/*[0-9]")])
+
+    def last_segment() -> int:
+        return max((int(each.name) for each in release.folder.glob("archive/log/*[0-9]")), default=0)
+
+    before = last_segment()
+    wait("later points", lambda: run(client, "INCR ticks") and last_segment() > before + 3)
     archiver.send_signal(signal.SIGTERM)
     assert archiver.wait() == 0
 
