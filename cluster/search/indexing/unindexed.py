@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any, NamedTuple
 
+from starling.cluster.search.indexing.contents import Contents
 from starling.cluster.search.indexing.extraction import JsonPaths
 from starling.cluster.search.indexing.index import Index
 from starling.cluster.search.schema import NotIndexable
@@ -23,14 +24,25 @@ def unindexed(index: Index, database: Keyspace) -> Unindexed | None:
     """Monitors ask every second, so it parses as little as possible: a large document takes seconds."""
     contents = index.contents
     last, rejected = contents.failures, contents.rejected
-    if last.count and index.is_document(last.key) and contents.ids.get(last.key) is None:
-        # A document that cannot even be read is not in `rejected`, so only the last failure names it.
+    if index.is_document(last.key) and (last.key in rejected or _was_unreadable(contents)):
         return Unindexed(len(rejected) + (last.key not in rejected), last.key, last.message)
     if rejected:
         entry = database.stored(key := next(reversed(rejected)))
         if entry is not None and index.is_document(key) and (error := _error(index, entry.value)):
             return Unindexed(len(rejected), key, error)
     return None
+
+
+def _was_unreadable(contents: Contents) -> bool:
+    """Whether the last failure is of a document that could not even be read, and so is not in `rejected`.
+
+    A missing id alone does not show that: a FILTER or a TTL also leaves out a repaired document.
+    """
+    last = contents.failures
+    if not last.count or contents.ids.get(last.key) is not None:
+        return False
+    fields = contents.field_failures.values()
+    return not any((each.key, each.message) == (last.key, last.message) for each in fields)
 
 
 def _error(index: Index, document: Any) -> str:

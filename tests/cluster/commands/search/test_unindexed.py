@@ -50,3 +50,15 @@ def test_only_fields_that_have_failed_are_parsed_again():
     local.call("FT.SEARCH", "i", "*")
     local.server.search.indexes[b"i"].contents.fields[b"body"] = object()  # It has no parser.
     assert local.call("FT._UNINDEXED") == [[1, b"i", b"a", b"Invalid numeric value: 'text'"]]
+
+
+def test_a_repaired_document_that_the_filter_excludes_is_not_listed():
+    local = Local()
+    local.call("FT.CREATE", "i", "FILTER", "@state == 'open'", "SCHEMA", "n", "NUMERIC")
+    for key in "ab":
+        local.call("HSET", key, "state", "open", "n", "text")
+        listed(local)
+    local.call("HSET", "b", "state", "closed", "n", "1")
+    assert listed(local) == [[1, b"i", b"a", b"Invalid numeric value: 'text'"]]
+    local.call("DEL", "a")
+    assert listed(local) == []
