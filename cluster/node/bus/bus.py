@@ -521,8 +521,8 @@ class Bus:
         what = "a cluster-secret or tls-cluster, and this node has neither"
         advice = "Give all nodes of the cluster the same cluster-secret and tls-cluster."
         if self._uses_keys:
-            what = "the open bus of release 1.4, a cluster-secret or tls-cluster, unlike this node"
-            advice = "Upgrade it if it runs release 1.4, or else give all nodes the same settings."
+            what = "a cluster-secret, tls-cluster or the open bus of release 1.4, unlike this node"
+            advice = "Give all nodes the same cluster-secret and tls-cluster, or upgrade a node of 1.4."
         elif self.keyring is not None:
             what = "a different or missing cluster-secret or tls-cluster setting"
         self._log(

@@ -280,7 +280,7 @@ def test_a_closed_bus_advises_upgrading_a_peer_of_1_4():
     cluster = created()
     cluster.run(10_000)
     assert not takes_plaintext(cluster, cluster.hosts[0], cluster.hosts[1].node_id)
-    assert logged(cluster.hosts[0], "Upgrade it if it runs release 1.4")
+    assert logged(cluster.hosts[0], "or upgrade a node of 1.4")
 
 
 def test_a_new_node_joins_a_cluster_of_1_4(old_ids):
