@@ -73,6 +73,7 @@ _REMARKS = {
 _SIZING = {
     "Throughput of three nodes": ("deployed", r"deployed:(async|acks):set:\d+:rate"),
     "Throughput with the default durability": ("deployed", r"deployed:(always-acks|slow-disk):set:\d+:rate"),
+    "Throughput as a cache": ("deployed", r"deployed:cache-conf:set:\d+:rate"),
     "One reader of another key, beside the writers": (
         "deployed",
         "deployed:(always-acks|slow-disk):.*:reads",
