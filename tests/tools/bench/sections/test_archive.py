@@ -18,7 +18,9 @@ from tests.tools.bench.conftest import needs_redis_benchmark
 @pytest.mark.release
 def test_it_measures_costs_lag_memory_and_restores(plan: Plan) -> None:
     rows = list(run_archive(replace(plan, rounds=1, keys=10_000)))
-    assert [row.unit for row in rows] == [*3 * ["/s"], " ms", *2 * [" ms", *2 * [" ms", " times"], " MB"]]
+    log, archiver = [*3 * ["/s"], " MB"], [*3 * ["/s"], " ms"]
+    size = [" ms", *3 * [" ms", " times", " MB"], " MB"]
+    assert [row.unit for row in rows] == [*log, *archiver, *size, *size]
     assert all(row.value(STARLING.name) for row in rows)
 
 
