@@ -239,8 +239,9 @@ def _exit_with_parent(parent: int) -> None:
 
     def check(_number: int = 0, _frame: object = None) -> None:
         if os.getppid() != parent:
-            # A second exception would interrupt the cleanup.
-            signal.setitimer(signal.ITIMER_REAL, 0)
+            # A second exception would interrupt the cleanup. The timer repeats, and so can the kernel's
+            # signal, once for each thread of the parent.
+            signal.signal(signal.SIGALRM, lambda *_: None)
             raise _ParentGone
 
     signal.signal(signal.SIGALRM, check)

@@ -176,7 +176,8 @@ from starling.cluster.node.os.world import OsWorld
 
 def produce():
     print("saving", flush=True)
-    time.sleep(100)
+    for _ in range(10_000):  # A signal that comes just before a sleep is handled only after it.
+        time.sleep(0.01)
     yield b"late"
 
 if sys.argv[1] == "timer":
