@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 
 from starling.tools.lib.client.connection import Client, ServerError
 from starling.tools.lib.health.reports import NodeReport, Reshard, Route
+from starling.tools.lib.migration.exclusion import connection_name
 from starling.tools.lib.nodes.keyspace import count_in_slots
 
 _STALL_S = 5.0
@@ -90,10 +91,10 @@ def _advanced(client: Client, run: _Run | None, slots: frozenset[int], now_s: fl
 
 
 def _tool_id(client: Client, *selection: str) -> str:
-    """tools/lib/migration/exclusion.py sets this name."""
+    """Returns the client id of a tool that moves slots, among the selected clients, or ""."""
     with suppress(ServerError):  # The user may lack the permission.
         listed = client.text("CLIENT", "LIST", *selection)
-        if found := re.search(r"^id=(\d+) .* name=starling-move ", listed, re.MULTILINE):
+        if found := re.search(rf"^id=(\d+) .* name={connection_name('move')} ", listed, re.MULTILINE):
             return found[1]
     return ""
 

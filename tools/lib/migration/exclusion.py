@@ -30,6 +30,11 @@ exited, a node may not have noticed its closed connection yet.
 """
 
 
+def connection_name(operation: Operation) -> str:
+    """Returns the name that a tool's connections have in CLIENT LIST during that operation."""
+    return f"starling-{operation}"
+
+
 @contextmanager
 def exclusive_operation(cluster: Cluster, operation: Operation) -> Iterator[None]:
     """Announces a slot move or a repair to other `starling` processes, with CLIENT SETNAME on each primary,
@@ -40,7 +45,7 @@ def exclusive_operation(cluster: Cluster, operation: Operation) -> Iterator[None
     """
     clients = [cluster.client(member) for member in cluster.primaries]
     try:
-        _set_name(clients, f"starling-{operation}")
+        _set_name(clients, connection_name(operation))
         wait_until("another tool to finish", lambda: _find_conflict(clients, operation), _TIMEOUT_S)
         yield
     finally:
@@ -59,6 +64,6 @@ def _find_conflict(clients: list[Client], operation: Operation) -> str:
         with suppress(AdminError):
             listed = client.text("CLIENT", "LIST")
             for other in _EXCLUDED[operation]:
-                if listed.count(f" name=starling-{other} ") > (1 if other == operation else 0):
+                if listed.count(f" name={connection_name(other)} ") > (1 if other == operation else 0):
                     return f"a {other} of slots is under way at {show(client.address)}. Nothing was changed"
     return ""
