@@ -20,7 +20,7 @@ RUN --mount=type=bind,from=build,source=/wheels,target=/wheels \
     && groupadd --system --gid 999 starling \
     && useradd --system --uid 999 --gid 999 --home-dir /data starling \
     && install -d -o starling -g starling /data
-LABEL org.opencontainers.image.version="2.0.0"
+LABEL org.opencontainers.image.version="3.0.0-dev"
 # Kubernetes can verify runAsNonRoot only for a numeric user.
 USER 999:999
 WORKDIR /data

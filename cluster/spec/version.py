@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-STARLING_VERSION = "2.0.0"
+STARLING_VERSION = "3.0.0-dev"
 """`make docs` copies it to pyproject.toml, the Dockerfile and the Helm chart."""
 REDIS_VERSIONS = {"8.4": "8.4.0", "7.4": "7.4.7"}
 """The full version for each value of the directive reported-redis-version."""

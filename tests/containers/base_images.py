@@ -51,7 +51,6 @@ def ingredients() -> tuple[Path, Path]:
     project = tomllib.loads((ROOT / "pyproject.toml").read_text())
     requirements = [*project["build-system"]["requires"], *project["project"]["dependencies"]]
     requirements += project["project"]["optional-dependencies"]["s3"]
-    requirements.append("zstandard")  # The image of release 1.4 needs it.
     version = sysconfig.get_python_version()
     system = cached("python", _python_system, version)
     return system, cached("wheels", _wheels, system / f"usr/local/bin/python{version}", requirements)

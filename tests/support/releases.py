@@ -12,8 +12,8 @@ from pathlib import Path
 
 import pytest
 
-LATEST = "edadb6ecb2d4906a64af7e16d664745e49ab599e"
-"""The commit of release 1.4."""
+LATEST = "350b7143ffe2d654ed1674a9a827f8492d7e2fdc"
+"""The commit of release 2.0."""
 
 _ROOT = Path(__file__).parents[2]
 _PACKAGES = ("starling", "cluster", "protocol", "tools")
