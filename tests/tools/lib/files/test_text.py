@@ -1,4 +1,4 @@
-"""Tests that every text file that the tools read may have any common encoding and line end."""
+"""Tests that every text file that the tools read may be UTF-8 or UTF-16, with any line end."""
 
 from __future__ import annotations
 
@@ -7,18 +7,18 @@ from pathlib import Path
 
 import pytest
 
+from starling.tools.chaos.subcommands import _repeated
 from starling.tools.faults.page import read_page
 from starling.tools.faults.scenario import read_scenario_file
 from starling.tools.lib.errors import AdminError
-from starling.tools.lib.files.text import read_text
 from starling.tools.lib.local.layout import Layout, read_layout
-from starling.tools.sim.cores.scenario import play
+from starling.tools.sim.cores.scenario import ScriptError, play
 
 Save = Callable[[str, str], Path]
 
 
 @pytest.fixture(
-    params=[("utf-8-sig", "\n"), ("utf-16", "\r\n"), ("latin-1", "\r\n"), ("utf-8", "\r"), ("utf-8", " \t\n")]
+    params=[("utf-8-sig", "\n"), ("utf-16", "\r\n"), ("utf-8", "\r\n"), ("utf-8", "\r"), ("utf-8", " \t\n")]
 )
 def save(request: pytest.FixtureRequest, tmp_path: Path) -> Save:
     encoding, line_end = request.param
@@ -54,10 +54,19 @@ def test_saved_layout(save: Save) -> None:
     assert layout == Layout(7100, 3, 0, {"requirepass": "é", "hz": "20"})
 
 
-def test_guessed_encoding_is_reported(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    (tmp_path / "s").write_bytes("é\n".encode() + "é\n".encode("latin-1"))
-    assert read_text(tmp_path / "s") == "é\né\n"
-    assert "line 2 is not UTF-8 and is read as Latin-1" in capsys.readouterr().err
+@pytest.mark.parametrize(
+    ("name", "read"),
+    [
+        ("s.txt", lambda path: _repeated(path, once=True)),
+        ("s.md", lambda path: _repeated(path, once=True)),
+        ("s.txt", play),
+        ("cluster.json", lambda path: read_layout(path.parent)),
+    ],
+)
+def test_another_encoding_is_rejected_with_the_file_and_line(tmp_path: Path, name: str, read) -> None:
+    (tmp_path / name).write_bytes("# é\r\n".encode() + "# é\n".encode("latin-1"))
+    with pytest.raises((AdminError, ScriptError), match=f"{name}.*line 2 is not UTF-8"):
+        read(tmp_path / name)
 
 
 @pytest.mark.parametrize("data", [b"REDIS\0\1", "wait 1".encode("utf-16-le"), "wait".encode("utf-16")[:-1]])
