@@ -34,7 +34,7 @@ x-node: &node
     STARLING_MASTERAUTH: *password
     STARLING_CLUSTER_SECRET: # Passed on if it is set.
   # A node's command gives this script its name, its published port for the tools, and any further directives.
-  # `--appendonly yes` keeps the AOF with a further `--save ""`, and with an image of release 1.4.
+  # `--appendonly yes` keeps the AOF with a further `--save ""`.
   entrypoint:
     - sh
     - -ec

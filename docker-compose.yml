@@ -31,7 +31,7 @@ x-node: &node
     STARLING_CLUSTER_SECRET: # Passed on if it is set.
   # A node's command gives this script its name, its port, its published port, and any further directives.
   # Published ports lead to cluster-external-port, whose clients are redirected to published ports too.
-  # `--appendonly yes` keeps the AOF with a further `--save ""`, and with an image of release 1.4.
+  # `--appendonly yes` keeps the AOF with a further `--save ""`.
   entrypoint:
     - sh
     - -ec

@@ -35,7 +35,7 @@ groups:
       - alert: MemberFailed  # a majority marked a node as FAIL, and it has not come back
         expr: max by (job, namespace, service, cluster) (starling_members{state="fail"}) > 0
         for: 5m
-        annotations: {findings: node-failed older-release}
+        annotations: {findings: node-failed older-release open-bus}
       - alert: PrimaryWithoutReplica  # its slots would become unavailable if it died
         expr: >
           redis_connected_slaves == 0
@@ -49,10 +49,6 @@ groups:
       - alert: WritesLost  # the only in-sync copy returned without its data
         expr: starling_lost_writes_age_seconds < 86400
         annotations: {findings: writes-lost}
-      - alert: UpgradeUnfinished  # cluster-write-acks auto still acts as 0
-        expr: starling_write_acks_awaited_members > 0
-        for: 6h
-        annotations: {findings: write-acks-await-upgrade}
       - alert: NoVoterMayFail  # one more failure would stop an unsharded cluster
         expr: 2 * (starling_voters_reachable - 1) <= starling_voters
         for: 5m

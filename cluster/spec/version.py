@@ -10,7 +10,7 @@ REDIS_VERSION = REDIS_VERSIONS["8.4"]
 """The default, which is also shown where no configuration has been loaded."""
 RDB_REDIS_VERSION = "7.4.7"
 """The redis-ver field of our RDB files. Nodes recognize each other's files by it (replication/formats.py)."""
-OLDEST_RELEASE = "1.4"
+OLDEST_RELEASE = "2.0"
 """The oldest release whose nodes may be in a cluster with this one."""
 UPGRADE_ADVICE = (
     f"Bring every node to {OLDEST_RELEASE} first, including any newer one, "

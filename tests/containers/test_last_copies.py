@@ -8,7 +8,7 @@ import runpy
 import pytest
 
 from starling.tools.lib.health.autopilot_status import AutopilotStatus, MemberStatus
-from starling.tools.lib.health.releases import OLDER_RELEASE
+from starling.tools.lib.health.releases import OLDER_RELEASE, OPEN_BUS
 from tests.containers.release import CHART
 
 SCRIPT = runpy.run_path(str(CHART / "files/last_copies.py"))
@@ -85,8 +85,9 @@ def test_only_a_known_danger_fails_the_upgrade(capsys, shards, code):
 
 
 @pytest.mark.parametrize(("severity", "code"), [("critical", 1), ("warning", 0)])
-def test_pods_that_the_new_ones_would_refuse_fail_the_upgrade(capsys, severity, code):
-    finding = OLDER_RELEASE.found([], "a-1-0 is too old").as_json() | {"severity": severity}
+@pytest.mark.parametrize("kind", [OLDER_RELEASE, OPEN_BUS])
+def test_pods_that_the_new_ones_would_refuse_fail_the_upgrade(capsys, kind, severity, code):
+    finding = kind.found([], "a-1-0 is too old").as_json() | {"severity": severity}
     found = status("0 3, 1 4, 2 5") | {"findings": [finding]}
     assert SCRIPT["main"]("6", "0", "echo", json.dumps(found)) == code
-    assert (OLDER_RELEASE.remedy in capsys.readouterr().out) == bool(code)
+    assert (kind.remedy in capsys.readouterr().out) == bool(code)

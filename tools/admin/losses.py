@@ -37,7 +37,7 @@ def of_failover(
             return []
     elif option == "FORCE":
         primary = next((fields for one, fields in others if one.id == primary_id), {})
-        if "write_acks" in primary if primary else _has_write_acks(client, own):
+        if "write_acks" in primary if primary else _has_write_acks(client):
             return []  # The voters elect only a replica that has every acknowledged write.
     state = own.get("cluster_failover_blocked")
     reason = f", and reports cluster_failover_blocked:{state}" if state else ""
@@ -61,9 +61,8 @@ def _ask(member: Member, connect: Callable[[Member], Client]) -> Fields:
     return {} if fields.get("loading") == "1" else fields
 
 
-def _has_write_acks(replica: Client, fields: Fields) -> bool:
-    is_set = config(replica, "cluster-write-acks") not in (None, "0")
-    return is_set and not fields.get("cluster_write_acks_waits_for")
+def _has_write_acks(replica: Client) -> bool:
+    return config(replica, "cluster-write-acks") not in (None, "0")
 
 
 def _compared(member: Member, fields: Fields, own: Fields) -> str:

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Iterator, Sequence
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack
 from dataclasses import dataclass
 from enum import Enum, auto
 from itertools import groupby, product
@@ -44,7 +44,6 @@ from starling.tools.bench.workloads.instructions import CACHE_CONF
 from starling.tools.bench.workloads.mixes import MIXES
 from starling.tools.bench.workloads.targets import DEFAULT_NODE_TIMEOUT_MS, Target, load
 from starling.tools.bench.workloads.unpipelined import Operation, play
-from starling.tools.lib.client.connection import ServerError
 
 CLIENTS = (1, 8, 50)
 FIGURES = {"rate": PER_SECOND, "p99": " ms"} | dict.fromkeys(("cpu", "primary-cpu", "client-cpu"), " us CPU")
@@ -156,8 +155,7 @@ class _Shard:
         # A fork would slow down whichever program is measured next.
         self.configure("save", "", "auto-aof-rewrite-percentage", "0")
         if servers.has_defaults and program.is_starling:
-            with suppress(ServerError):  # Release 1.4 lacks this value, and keeps 1.
-                self.configure("cluster-write-acks", "auto")
+            self.configure("cluster-write-acks", "auto")
         spare = sorted(usable_cores() - {SERVER_CORE, LOAD_CORE}) or [LOAD_CORE]
         for machine, core in zip(self._machines, (SERVER_CORE, spare[0], spare[-1]), strict=True):
             pin_process(machine.nodes[0].pid, core)

@@ -14,9 +14,8 @@ def is_too_old(fields: Mapping[str, str]) -> bool:
     return _numbers(fields.get("starling_version", OLDEST_RELEASE)) < _numbers(OLDEST_RELEASE)
 
 
-def has_async_defaults(fields: Mapping[str, str]) -> bool:
-    """Whether the server is Redis, Valkey or a release before 2.0, which by default have no AOF or acks."""
-    return _numbers(fields.get("starling_version", "")) < [2]
+def is_oldest_release(fields: Mapping[str, str]) -> bool:
+    return _numbers(fields.get("starling_version", ""))[:2] == _numbers(OLDEST_RELEASE)
 
 
 def require_supported(name: str, fields: Mapping[str, str]) -> None:

@@ -1,4 +1,4 @@
-"""Finds nodes that answer clients but not each other, and a cluster bus that anyone can use."""
+"""Finds nodes that answer clients but not each other."""
 
 from __future__ import annotations
 
@@ -6,9 +6,7 @@ from collections.abc import Iterator
 
 from starling.tools.lib.health.autopilot_status import MemberStatus
 from starling.tools.lib.health.findings import Finding, Kind, Severity
-from starling.tools.lib.health.reports import ClusterReport, NodeReport, names
-from starling.tools.lib.settings.state import USER
-from starling.tools.lib.settings.values import is_open
+from starling.tools.lib.health.reports import ClusterReport, names
 
 _REPAIR = "Open the bus ports for TCP and UDP, and give all nodes the same `cluster-secret` and `tls-cluster`"
 PARTITIONED = Kind(
@@ -22,13 +20,7 @@ BUS_UNREACHABLE = Kind(
     "bus-unreachable",
     Severity.WARNING,
     "A node answers on its client port, but another member flags it as PFAIL or FAIL",
-    f"{_REPAIR}. Upgrade a node that returned to release 1.4 after the bus had closed",
-)
-OPEN_BUS = Kind(
-    "open-bus",
-    Severity.WARNING,
-    "A password protects the client ports, but nothing protects the cluster bus",
-    "Upgrade every node from release 1.4, and start or remove those that are down; or set `cluster-secret`",
+    _REPAIR,
 )
 
 
@@ -46,13 +38,6 @@ def find(report: ClusterReport) -> Iterator[Finding]:
             "majority of the voters on the cluster bus"
         )
         yield PARTITIONED.found(stranded, text)
-    # Nodes whose bus settings differ cannot communicate, so one answer is enough.
-    if _has_open_bus(report.best):
-        text = (
-            "The cluster has a password, but still the open bus of release 1.4. Any host that reaches a "
-            "bus port can forge messages, and so obtain the data and passwords"
-        )
-        yield OPEN_BUS.found((), text)
 
 
 def _is_stranded(report: ClusterReport, primary: MemberStatus) -> bool:
@@ -70,10 +55,3 @@ def _is_stranded(report: ClusterReport, primary: MemberStatus) -> bool:
         unconfirmed = relayed | own.indirect_ids if own.view and not own.is_ok else set()
         reached.append(voters - own.suspects - accusers - unconfirmed)
     return bool(reached) and 2 * max(map(len, reached)) <= len(voters)
-
-
-def _has_open_bus(node: NodeReport) -> bool:
-    users = node.settings.values.get(USER) if node.settings else None
-    is_unprotected = node.directive("cluster-secret") == "" and node.directive("tls-cluster") == "no"
-    is_closed = "cluster_bus_closed" in node.fields
-    return is_unprotected and not is_closed and users is not None and not is_open(users.get("default"))

@@ -6,6 +6,7 @@ from starling.tools.lib.health import (
     archive,
     autopilot,
     bus,
+    caches,
     copies,
     indexes,
     links,
@@ -15,7 +16,6 @@ from starling.tools.lib.health import (
     settings,
     slots,
     standalone,
-    upgrade,
     writes,
 )
 from starling.tools.lib.health.findings import Finding, Kind, Severity, worst
@@ -31,13 +31,14 @@ ID_IN_USE = Kind(
 # Causes come before their effects, because a wait shows only the first finding.
 _RULES = (
     releases.find,
+    releases.find_open_bus,
     outages.find,
     bus.find,
     nodes.find,
     links.find,
     writes.find,
     copies.find,
-    upgrade.find,
+    caches.find,
     slots.find,
     autopilot.find,
     settings.find,

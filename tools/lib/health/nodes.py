@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from starling.tools.lib.health.autopilot_status import MemberStatus
+from starling.tools.lib.health.caches import DURABLE_CACHE
 from starling.tools.lib.health.copies import WRITES_LOST
 from starling.tools.lib.health.findings import Finding, Kind, Remedy, Severity
 from starling.tools.lib.health.reports import ClusterReport, NodeReport
 from starling.tools.lib.health.sick_remedies import disk_remedies, disk_repair, on_node, script_remedies
-from starling.tools.lib.health.upgrade import ACKS_AWAIT_UPGRADE, DURABLE_CACHE
 from starling.tools.lib.nodes.sickness import ENDED_BY
 
 SICK_PRIMARY = Kind(
@@ -82,7 +82,7 @@ def find(report: ClusterReport) -> Iterator[Finding]:
 def find_unready(report: ClusterReport, others: list[Finding]) -> list[Finding]:
     if report.status.state == "founding":
         return []
-    unrelated = PERSISTENCE_FAILING, CERTIFICATE_REFUSED, WRITES_LOST, ACKS_AWAIT_UPGRADE, DURABLE_CACHE
+    unrelated = PERSISTENCE_FAILING, CERTIFICATE_REFUSED, WRITES_LOST, DURABLE_CACHE
     causes = (each for each in others if each.kind not in unrelated)
     named = {node_id for each in causes for node_id in each.nodes}
     return [

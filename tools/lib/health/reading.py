@@ -8,7 +8,7 @@ from contextlib import closing, suppress
 from dataclasses import replace
 
 from starling.tools.lib.client.connection import Access, Client, ServerError, info, parse_fields, show
-from starling.tools.lib.client.releases import has_async_defaults, is_too_old
+from starling.tools.lib.client.releases import is_too_old
 from starling.tools.lib.client.waiting import clock_s, sleep_unless
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.health.autopilot_status import (
@@ -151,7 +151,7 @@ def _busy_report(client: Client) -> NodeReport:
 
 def _with_unindexed(client: Client, node: NodeReport) -> NodeReport:
     usage = index_usage(node.fields)
-    if not (usage and usage.failures) or has_async_defaults(node.fields):  # 1.4 lacks the command.
+    if not (usage and usage.failures) or "starling_version" not in node.fields:
         return node
     return replace(node, unindexed=read_unindexed(client))
 

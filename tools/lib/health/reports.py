@@ -83,9 +83,8 @@ class NodeReport:
 
     @property
     def write_acks(self) -> WriteAcks:
-        """Only a primary has the INFO field. `auto` acts as 0 until all members are upgraded."""
-        acks = parse_write_acks(self.fields.get("write_acks") or self.directive("cluster-write-acks"))
-        return WriteAcks() if self.fields.get("cluster_write_acks_waits_for") and not acks.required else acks
+        """Only a primary has the INFO field."""
+        return parse_write_acks(self.fields.get("write_acks") or self.directive("cluster-write-acks"))
 
     @property
     def data_bytes(self) -> int:

@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from starling.tools.lib.client.connection import key_count
-from starling.tools.lib.client.releases import has_async_defaults
 from starling.tools.lib.console.units import counted, first_few
 from starling.tools.lib.health import releases
 from starling.tools.lib.health.autopilot_status import MemberStatus
@@ -18,7 +17,6 @@ from starling.tools.lib.health.findings import Finding, Kind, Remedy, Severity, 
 from starling.tools.lib.health.fitness import BUILDS_INDEXES, NO_FAILOVER, Fitness, voter_ids
 from starling.tools.lib.health.reports import ClusterReport, NodeReport, names
 from starling.tools.lib.health.slots import SLOTS_UNASSIGNED
-from starling.tools.lib.health.upgrade import aof_space
 from starling.tools.lib.health.writes import is_out_of_memory, required_replicas
 from starling.tools.lib.nodes.index_usage import index_memory_note
 from starling.tools.lib.nodes.sickness import ENDED_BY, SICKNESS
@@ -178,7 +176,7 @@ def lag_finding(primary: MemberStatus, gaps_bytes: Mapping[MemberStatus, int]) -
 
 def missing_facts(report: ClusterReport) -> list[Finding]:
     """Returns why the report answers the question for no member, and may not even list them all."""
-    if old := releases.blocking(report):
+    if old := releases.blocking(report) or releases.find_open_bus(report):
         return old
     for member in report.members:
         if refusal := _refusal(report.of(member)):
@@ -230,7 +228,6 @@ class _Stop:
                 yield from self._other_users()
             yield from self._replicas_left()
         yield from self._majority()
-        yield from aof_space(self._member, self._node)
         if fault := _disk_fault(self._node):
             text = f"{self._member.name} may be unable to save, start or sync"
             yield DISK_FAILING.found([self._member], f"{text}. Its disk seems full or failing: {fault}")
@@ -509,13 +506,9 @@ class _Stop:
     def _add_voters(self) -> list[Remedy]:
         if self._fitness.is_unsharded:
             return [self._add_replicas(2)]
-        value, change, loss = "auto", "Require no replica", ""
-        if any(has_async_defaults(each.fields) for each in self._report.nodes.values()):
-            value, change = "0", "Turn write acks off"
-            loss = "the latest writes if a primary crashes meanwhile"
-        command = f"starling config set {self._report.entry} cluster-write-acks {value}"
-        action = f"{change} for the stop, so that a primary may vote for its successor"
-        return [Remedy("Grow the cluster to three shards"), Remedy(action, command, loss)]
+        command = f"starling config set {self._report.entry} cluster-write-acks auto"
+        action = "Require no replica for the stop, so that a primary may vote for its successor"
+        return [Remedy("Grow the cluster to three shards"), Remedy(action, command)]
 
 
 def _activity(node: NodeReport) -> str:

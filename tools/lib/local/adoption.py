@@ -9,10 +9,8 @@ from collections.abc import Sequence
 
 from starling.cluster.spec.option_kinds import quote
 from starling.cluster.spec.options import DIRECTIVES
-from starling.tools.lib.client.connection import Client, as_dict, info
-from starling.tools.lib.client.releases import has_async_defaults
+from starling.tools.lib.client.connection import Client, as_dict
 from starling.tools.lib.local.node_dir import NodeDir
-from starling.tools.lib.settings.durability import CACHE_SETTINGS
 
 _SET_BY_UP = {
     *("port", "tls-port", "cluster-enabled", "replicaof"),
@@ -25,8 +23,6 @@ def adopt(node_dir: NodeDir, pid: int, client: Client) -> None:
     reply = [each.decode(errors="surrogateescape") for each in client.call("CONFIG", "GET", "*")]
     values = as_dict(reply)
     defaults = {name: option.show(option.default) for name, option in DIRECTIVES.items()}
-    if has_async_defaults(info(client, "server")):  # Saving its defaults would keep them after the upgrade.
-        defaults |= CACHE_SETTINGS
     if not values.get("save"):
         defaults["appendonly"] = ""  # Without its line, the files in the folder would decide.
     node_dir.add_config(

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from starling.tools.lib.client.connection import Client, ServerError, config
-from starling.tools.lib.nodes.topology import cluster_info, view
+from starling.tools.lib.nodes.topology import view
 from starling.tools.lib.settings.copying import command_for
 from starling.tools.lib.settings.state import USER, parse_values, read_shared
 from starling.tools.lib.settings.values import is_open
@@ -12,11 +12,6 @@ from starling.tools.lib.settings.values import is_open
 def _lacks_bus_secret(client: Client) -> bool:
     """Whether this is known to be a Starling node with neither cluster-secret nor tls-cluster."""
     return config(client, "cluster-secret") == "" and config(client, "tls-cluster") == "no"
-
-
-def has_open_bus(client: Client) -> bool:
-    """Whether this Starling node still uses the plaintext bus of release 1.4."""
-    return _lacks_bus_secret(client) and "cluster_bus_closed" not in cluster_info(client)
 
 
 def needs_login(client: Client) -> bool:

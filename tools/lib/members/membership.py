@@ -22,7 +22,7 @@ from starling.tools.lib.console.interrupts import if_unfinished
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.health.fitness import BUILDS_INDEXES, builds_indexes
 from starling.tools.lib.members.form import bus_port_of, require_empty, resolve, wait_until_met
-from starling.tools.lib.members.joining import copy_shared_passwords, has_open_bus
+from starling.tools.lib.members.joining import copy_shared_passwords
 from starling.tools.lib.members.saving import save_views
 from starling.tools.lib.nodes.keyspace import database_sizes
 from starling.tools.lib.nodes.migrations import running_migrations
@@ -60,11 +60,6 @@ def _join(
 ) -> None:
     host, port = resolve(client.address)
     bus_port = bus_port_of(client)
-    first = cluster.members[0]
-    # A new node accepts the open bus of release 1.4 only from a cluster that it has asked to join.
-    if has_open_bus(cluster.client(first)):
-        address = resolve(first.listed if first.listed[0] else first.address)
-        when_loaded(partial(client.call, "CLUSTER", "MEET", *address, first.bus_port), report)
     # Send MEET from every node. One is normally enough, but if the node was removed recently, the others
     # ignore gossip about it for a minute after CLUSTER FORGET.
     for member in cluster.members:

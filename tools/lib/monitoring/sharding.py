@@ -168,10 +168,7 @@ def _merge(entries: list[Entry], row: list[Any]) -> None:
 
 
 def _without_table(client: Client) -> str:
-    node, count = show(client.address), info(client, "stats").get("cross_slot_requests")
-    if count is None:
-        return (
-            f"{node} does not record what shards would refuse. Run the application's tests against "
-            "`starling node`, and check that node"
-        )
-    return f"{node} has only cross_slot_requests:{count}, which includes MGET and DEL. Upgrade it for a list"
+    return (
+        f"{show(client.address)} does not record what shards would refuse. Run the application's tests "
+        "against `starling node`, and check that node"
+    )

@@ -46,7 +46,7 @@ _STALE_TOPOLOGY = (
 )
 _FROM_TARGET = "ERR Target instance replied with error: "
 _UNCERTAIN = "The change may still take effect: "
-"""Follows the code UNCERTAIN, or ERR in release 1.4, and precedes the cause."""
+"""Follows the code UNCERTAIN, and precedes the cause."""
 
 
 class UnstableClusterError(AdminError):

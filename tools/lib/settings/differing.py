@@ -37,11 +37,6 @@ _IF_UNKNOWN = {"cluster-write-acks": "0", "cluster-databases": "1"}
 def differing(kind: str, nodes: Sequence[NodeSettings]) -> dict[str, dict[str, str | None]]:
     """Returns each node's value for the names of one kind that differ."""
     held = {each.node: _compared(kind, each.values[kind]) for each in nodes if kind in each.values}
-    if kind == DIRECTIVE and not all(each.has_async_defaults for each in nodes):
-        # Upgraded members use only database 0 for as long as the cluster has one of release 1.4.
-        for each in nodes:
-            if each.has_async_defaults:
-                held.get(each.node, {}).pop("cluster-databases", None)
     releases = defaultdict(list)
     for each in nodes:
         releases[each.release].append(each.node)

@@ -5,4 +5,4 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 CACHE_SETTINGS: Mapping[str, str] = {"cluster-write-acks": "0", "appendonly": "no", "appendfsync": "everysec"}
-"""They are the defaults of Redis and of release 1.4."""
+"""They are the defaults of Redis."""

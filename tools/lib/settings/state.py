@@ -8,8 +8,7 @@ from dataclasses import dataclass, field
 from typing import Any, NamedTuple, TypeAlias
 
 from starling.cluster.spec.options import BY_NAME
-from starling.tools.lib.client.connection import Client, ServerError, as_dict, parse_fields, show
-from starling.tools.lib.client.releases import has_async_defaults
+from starling.tools.lib.client.connection import Client, ServerError, as_dict, show
 from starling.tools.lib.errors import AdminError
 
 DIRECTIVE, USER, LIBRARY = KINDS = "directive", "user", "library"
@@ -20,7 +19,6 @@ _REQUESTS = {
     LIBRARY: ("FUNCTION", "LIST", "WITHCODE"),
 }
 _FILES = ("CLUSTER", "SHARED", "FILES")
-_SERVER = ("INFO", "server")
 
 Entries: TypeAlias = dict[tuple[str, str], str | None]
 """Maps a kind and a name to a directive's value, a user's rules or a library's code. None is a deletion."""
@@ -83,12 +81,11 @@ class NodeSettings:
     shared: SharedStatus = field(default_factory=SharedStatus)
     files: FileStatus | None = None
     """None for Redis, and without the permissions."""
-    has_async_defaults: bool = False
 
     @property
     def release(self) -> Hashable:
-        """Tells servers apart by their directives and defaults, since several report the same version."""
-        return frozenset(self.values.get(DIRECTIVE, ())), self.has_async_defaults
+        """Tells servers apart by their directives, since several report the same version."""
+        return frozenset(self.values.get(DIRECTIVE, ()))
 
 
 def read_settings(client: Client, *, with_libraries: bool = False) -> NodeSettings:
@@ -100,9 +97,7 @@ def read_settings(client: Client, *, with_libraries: bool = False) -> NodeSettin
             found.shared = read_shared_status(client)
         if not found.shared.is_current:  # It would hold our requests for seconds.
             raise AdminError(f"{found.node} is waiting for the cluster's shared state")
-        *replies, server, files = client.pipeline([*(_REQUESTS[kind] for kind in kinds), _SERVER, _FILES])
-        if isinstance(server, bytes):
-            found.has_async_defaults = has_async_defaults(parse_fields(_decoded(server).splitlines()))
+        *replies, files = client.pipeline([*(_REQUESTS[kind] for kind in kinds), _FILES])
         found.files = None if isinstance(files, AdminError) else _parse_files(files)
     except AdminError as error:
         replies = [error] * len(kinds)

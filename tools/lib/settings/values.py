@@ -21,7 +21,7 @@ OTHER_DEFAULTS = {
     **dict.fromkeys(("lazyfree-lazy-eviction", "lazyfree-lazy-expire", "lazyfree-lazy-user-flush"), "yes"),
     **CACHE_SETTINGS,
 }
-"""The defaults of Redis, Valkey or release 1.4 that are not ours."""
+"""The defaults of Redis or Valkey that are not ours."""
 _IMPLIED_RULES = {"sanitize-payload", "resetchannels", "alldbs"}
 """The rules that only some servers list."""
 _HASH = re.compile(r"(?<= )#[0-9a-f]{64}")

@@ -87,8 +87,7 @@ def danger(status: dict[str, Any], pods: int) -> str:
 def refusal(status: dict[str, Any]) -> str:
     """Returns why the restarted pods would refuse the running ones, or ""."""
     for finding in status.get("findings", ()):
-        # The command of 1.4 uses this code for a warning.
-        if (finding["code"], finding["severity"]) == ("older-release", "critical"):
+        if finding["code"] in ("older-release", "open-bus") and finding["severity"] == "critical":
             return f"{finding['text']}. {finding['remedies'][0]['action']}."
     return ""
 

@@ -61,7 +61,7 @@ recovery-max-lag 60
   "availability-zone" "requirepass" "masterauth" "primaryauth" "cluster-secret" "requirepass-file"
   "masterauth-file" "cluster-secret-file" "cluster-unsharded" "standalone-port" "standalone-tls-port"
   "standalone-replica-port" "standalone-replica-tls-port" "sentinel-port" "sentinel-tls-port" }}
-{{- /* Without its line, the AOF would be off with `save ""`, and in a pod that returns to release 1.4. */}}
+{{- /* Without its line, the AOF would be off with `save ""`. */}}
 {{- $config := dict "appendonly" "yes" }}
 {{- if .Values.cache }}
 {{- $config = dict "cluster-write-acks" 0 "appendonly" "no" "appendfsync" "everysec" }}

@@ -2,9 +2,8 @@
 
 import pytest
 
-from starling.cluster.node.shared.bus_admission import BusAdmission
 from starling.cluster.server.memory_accounting import Allocated
-from starling.tools.sim.nodes.cluster import PORT, SimCluster
+from starling.tools.sim.nodes.cluster import PORT
 from tests.cluster.node.replication.shard import KEY, TIMEOUT_MS, Shard
 from tests.cluster.node.replication.unsharded import Unsharded
 from tests.support.managed import blank_nodes, spare_of, stable_cluster
@@ -225,18 +224,6 @@ def test_a_node_with_another_password(starling):
     operator.sees("access-denied", at(shard.replica))
     admin.call("CONFIG", "SET", "requirepass", "")
     operator.sees_gone("access-denied")
-
-
-def test_a_password_beside_the_open_bus_of_1_4(starling, monkeypatch):
-    monkeypatch.setenv("REDISCLI_AUTH", "p")
-    cluster = SimCluster(1, 1, requirepass="p")
-    operator = Operator(starling, cluster)
-    assert "open-bus" not in operator.codes()
-    monkeypatch.setattr(BusAdmission, "_are_all_upgraded", lambda _self: False)
-    cluster.hosts[0].core.member_keys.open()
-    operator.sees("open-bus")
-    starling(cluster, f"call {operator.entry} CONFIG SET cluster-secret {'s' * 32}", code=0)
-    operator.sees_gone("open-bus")
 
 
 def test_a_founding_that_lacks_a_seed(starling):

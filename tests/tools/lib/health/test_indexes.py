@@ -115,15 +115,6 @@ def test_indexing_failures_are_a_note_that_fails_no_check(starling, shards):
     operator.sees_gone("indexing-failures")
 
 
-def test_a_node_of_1_4_is_not_sent_a_command_that_it_lacks(starling, shards, monkeypatch):
-    parse = reading.parse_fields
-    monkeypatch.setattr(reading, "parse_fields", lambda lines: parse(lines) | {"starling_version": "1.4.0"})
-    shards.ask("HSET", "doc:{b}bad", "n", "text")
-    shards.run(500)
-    Operator(starling, shards).sees("indexing-failures", "1 indexing failure since startup")
-    assert b"unindexed" not in shards.hosts[0].call("INFO", "commandstats").lower()
-
-
 def test_the_memory_finding_says_how_much_is_indexes(starling, shards):
     shards.hosts[0].call("CONFIG", "SET", "maxmemory", "1")
     shards.hosts[0].call("SET", "{b}", "value")
