@@ -11,14 +11,13 @@ from starling.cluster.server.shared.draft import Draft, Plan
 from starling.cluster.session.waiters import Waiter
 from starling.cluster.session.waits import WaitReason
 from starling.cluster.spec.errors import CommandError
+from starling.cluster.spec.uncertain import Uncertain
 from starling.protocol.resp.types import LATER, ErrorReply, Reply
 
 NESTED: Final = (
     "ERR The change must wait for the other nodes, which is not possible in a transaction or script"
 )
-_UNBLOCKED: Final = ErrorReply(
-    b"TRYAGAIN The client was unblocked before the change was agreed. It may still apply."
-)
+_UNBLOCKED: Final = Uncertain.UNCONFIRMED_CHANGE.error(b"The client was unblocked before it was agreed")
 
 
 def require_command(ctx: Context, name: str, instead: str) -> None:
@@ -89,8 +88,8 @@ def share_afterwards(ctx: Context, plans: list[Plan], reply: Reply) -> Reply:
             plan(draft)
 
     def convert(error: Reply) -> Reply:
-        return (
-            ErrorReply(error + b" (the request has run on this node)") if type(error) is ErrorReply else reply
-        )
+        if type(error) is not ErrorReply:
+            return reply
+        return error if error.startswith(b"PARTIAL ") else Uncertain.UNSHARED_CHANGE.error(error)
 
     return share(ctx, plan_all, convert)

@@ -10,6 +10,7 @@ from starling.cluster.core.coordination.timing import REPEAT_MS
 from starling.cluster.core.coordination.voters import Messenger
 from starling.cluster.core.data.autopilot_io import ChangeAnswered, ChangeConfig
 from starling.cluster.core.state import parts
+from starling.cluster.spec.uncertain import Uncertain
 from starling.protocol.gossip.autopilot_messages import ChangeReply, ChangeRequest
 
 TIMEOUT_MS = 5000
@@ -17,7 +18,7 @@ PENDING_MAX = 256
 NOT_MANAGED = (
     "ERR This cluster is not self-managing. Set cluster-shards on all nodes to turn the autopilot on."
 )
-_NO_ANSWER = "TRYAGAIN No coordinator has confirmed the change in time. It may still take effect."
+_NO_ANSWER = Uncertain.UNCONFIRMED_CHANGE.error(b"No coordinator has confirmed it in time").decode()
 
 
 @dataclass(slots=True)

@@ -14,6 +14,7 @@ from starling.cluster.core.data.shared_io import NOT_SHARED, EditShared, SharedA
 from starling.cluster.core.shared.encryption import Encryption
 from starling.cluster.core.shared.transfer import Transfer
 from starling.cluster.core.state import parts
+from starling.cluster.spec.uncertain import Uncertain
 from starling.protocol.gossip.fields import MalformedFrame
 from starling.protocol.gossip.shared_messages import EditOutcome, EditReply, EditRequest
 
@@ -21,6 +22,8 @@ TIMEOUT_MS: Final = 8000
 """Long enough for the election of another coordinator."""
 UNAVAILABLE: Final = f"{NOT_SHARED} This cluster is not self-managing"
 PENDING_BYTES_MAX: Final = 2 * SIZE_MAX
+_NOT_SENT: Final = "TRYAGAIN No coordinator has confirmed the change in time. Nothing was changed."
+_NO_ANSWER: Final = Uncertain.UNCONFIRMED_CHANGE.error(b"No coordinator has confirmed it in time").decode()
 
 
 @dataclass(slots=True)
@@ -100,9 +103,7 @@ class EditForwarder:
     def _answer(self, request_id: int) -> None:
         pending = self.pending.pop(request_id)
         if (reply := pending.reply) is None:
-            outcome = "Nothing was changed" if pending.sent_ms is None else "It may still take effect"
-            error = f"TRYAGAIN No coordinator has confirmed the change in time. {outcome}."
-            answer = SharedAnswered(pending.command_id, error)
+            answer = SharedAnswered(pending.command_id, _NOT_SENT if pending.sent_ms is None else _NO_ANSWER)
         else:
             answer = SharedAnswered(
                 pending.command_id,

@@ -19,9 +19,10 @@ from starling.cluster.node.shared.submitter import Change, Submitter, describe_f
 from starling.cluster.node.world import World
 from starling.cluster.server.shared.draft import Draft
 from starling.cluster.spec.errors import CommandError
-from starling.protocol.resp.types import ErrorReply, Reply
+from starling.cluster.spec.uncertain import Uncertain
+from starling.protocol.resp.types import Reply
 
-_UNCONFIRMED: Final = ErrorReply(b"TRYAGAIN No majority has confirmed the change. It may still take effect.")
+_UNCONFIRMED: Final = Uncertain.UNCONFIRMED_CHANGE.error(b"No majority has confirmed it")
 
 
 @dataclass(slots=True)

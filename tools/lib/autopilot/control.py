@@ -41,7 +41,7 @@ PATIENCE_S = 60.0
 answer from the cluster.
 """
 _CHANGE_TIMEOUT_S = 8.0
-"""A node answers a change within 5 s, if only with TRYAGAIN."""
+"""A node answers a change within 5 s, if only with an error."""
 _POLL_S = 0.2
 _SURVEY_POLL_S = 0.5
 """The pause after a poll that has asked every member."""
@@ -181,7 +181,7 @@ class Control:
         def attempt() -> bool:
             status = self._read()
             if not status.revision and status.reason:
-                # The coordinator would leave the change unanswered, and TRYAGAIN would hide the cause.
+                # The coordinator would leave the change unanswered, and the timeout would hide the cause.
                 raise UnstableClusterError(f"the cluster has no shape yet: {status.reason}")
             self.before = self.before or status
             requests = [("CLUSTER", *args), ("CLUSTER", "AUTOPILOT", "STATUS")]

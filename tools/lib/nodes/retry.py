@@ -21,7 +21,7 @@ default cluster-node-timeout.
 
 _TRANSIENT_CODES = {
     *("NOREPLICAS", "CLUSTERDOWN", "LOADING", "MASTERDOWN", "READONLY", "UNBLOCKED"),
-    *("IOERR", "MOVED", "ASK", "TRYAGAIN", "BUSY"),
+    *("IOERR", "MOVED", "ASK", "TRYAGAIN", "BUSY", "UNCERTAIN"),
 }
 _STALE_TOPOLOGY = (
     Refusal.SETSLOT_ON_REPLICA.value,
@@ -45,8 +45,6 @@ _STALE_TOPOLOGY = (
     "slot migration",
 )
 _FROM_TARGET = "ERR Target instance replied with error: "
-_UNCERTAIN = "The change may still take effect: "
-"""Follows the code UNCERTAIN, and precedes the cause."""
 
 
 class UnstableClusterError(AdminError):
@@ -67,7 +65,7 @@ def is_transient(error: AdminError) -> bool:
     """
     if not isinstance(error, ServerError):
         return isinstance(error, UnreachableError | UnstableClusterError)
-    code = error.reply.removeprefix(_FROM_TARGET).rpartition(_UNCERTAIN)[2].split(" ", 1)[0]
+    code = error.reply.removeprefix(_FROM_TARGET).split(" ", 1)[0]
     return code in _TRANSIENT_CODES or any(text in error.reply for text in _STALE_TOPOLOGY)
 
 

@@ -113,7 +113,7 @@ class SharedChanges:
             expected.answered = result
             state.hits["shared change"] += 1
             return True
-        if code in ("", "TRYAGAIN"):
+        if code in ("", "TRYAGAIN", "UNCERTAIN"):
             expected.unanswered.add(result)
         elif code not in ("CLUSTERDOWN", "LOADING", "BUSY"):
             state.violated("shared-changes", f"a valid change of {name} was refused: {outcome}")

@@ -108,8 +108,8 @@ def test_a_request_does_not_undo_a_later_one(cluster, opposed, lost, has_success
     wanted = cluster.wanted()
     if has_successor:
         cluster.replace_coordinator()
-    # TRYAGAIN would make the tool repeat a change that has taken effect.
-    assert cluster.release() == ("OK" if lost is ChangeReply and not has_successor else "TRYAGAIN")
+    # UNCERTAIN would make the tool repeat a change that has taken effect.
+    assert cluster.release() == ("OK" if lost is ChangeReply and not has_successor else "UNCERTAIN")
     assert cluster.wanted() == wanted
 
 
@@ -132,7 +132,7 @@ def test_a_delayed_request_does_not_undo_later_directives(cluster):
     for name in cluster.nodes:
         cluster.configure(name, "shards", 5)
     cluster.until(lambda: cluster.wanted().shape.shards == 5)
-    assert (cluster.release(), cluster.wanted().shape.shards) == ("TRYAGAIN", 5)
+    assert (cluster.release(), cluster.wanted().shape.shards) == ("UNCERTAIN", 5)
 
 
 def test_a_client_can_undo_its_change_on_a_member_that_missed_a_poll(cluster):

@@ -98,7 +98,7 @@ def test_the_next_coordinator_recognizes_a_request_that_was_applied(cluster):
 def test_a_change_without_a_majority_never_takes_effect(cluster):
     coordinator, *others = cluster.roles()
     crash(others)
-    assert cluster.answer(cluster.submit(coordinator, b"a", b"2")).error.startswith("TRYAGAIN")
+    assert cluster.answer(cluster.submit(coordinator, b"a", b"2")).error.startswith("UNCERTAIN")
     with pytest.raises(CommandRefused, match="CLUSTERDOWN"):
         cluster.submit(coordinator, b"a", b"3")
     cluster.start(*others)

@@ -139,7 +139,7 @@ def test_a_change_times_out_without_a_majority():
     cluster = Managed()
     survivor = cluster.coordinator()
     crash_all(host for host in cluster.hosts if host is not survivor)
-    assert cluster.change(ChangeKind.PAUSE).startswith("TRYAGAIN ")
+    assert cluster.change(ChangeKind.PAUSE).startswith("UNCERTAIN ")
     autopilot = survivor.node.core.autopilot
     assert (autopilot.state, autopilot.reason) == (
         "no-coordinator",
