@@ -53,11 +53,12 @@ def test_version_is_that_of_the_distribution(flag: str, starling) -> None:
         "acl setuser {} app >hunter2",
     ],
 )
-def test_ps_shows_only_the_subcommand(line: str) -> None:
+@pytest.mark.parametrize("variables", [environment(), {}], ids=["usual", "env -i"])
+def test_ps_shows_only_the_subcommand(line: str, variables: dict[str, str]) -> None:
     with socket.create_server(("127.0.0.1", 0)) as silent:
         silent.settimeout(60)
         args = line.format(f"127.0.0.1:{silent.getsockname()[1]}").split()
-        with subprocess.Popen([*CLI, *args], env=environment()) as tool:
+        with subprocess.Popen([*CLI, *args], env=variables) as tool:
             try:
                 with silent.accept()[0]:
                     assert " ".join(psutil.Process(tool.pid).cmdline()).split() == ["starling", args[0]]

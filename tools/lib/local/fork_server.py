@@ -198,11 +198,10 @@ def _detach(log: str) -> None:
 
 def main() -> int:
     """Runs the fork server. In each forked child it runs the node instead. Returns the exit code."""
-    from setproctitle import getthreadtitle, setproctitle, setthreadtitle
-
     # Imported before forking, so that all nodes share the loaded modules.
     from starling.cluster.node.config.file import read_command_line
     from starling.cluster.node.lifecycle.os_service import TITLE
+    from starling.cluster.node.os.title import set_title
     from starling.cluster.node.process import main as node_main
 
     gc.freeze()  # Otherwise garbage collection would write to the memory pages that the nodes share.
@@ -212,9 +211,7 @@ def main() -> int:
     # DEBUG RESTART re-executes the node with these arguments.
     sys.orig_argv = args
     sys.argv = [str(Path(__file__).parents[2] / "cli.py"), *args[args.index("node") :]]
-    name = getthreadtitle()
-    setproctitle(TITLE if read_command_line(sys.argv[2:]).has_secret() else " ".join(args))
-    setthreadtitle(name)  # Keep the process name, so that `killall python` still finds the node.
+    set_title(TITLE if read_command_line(sys.argv[2:]).has_secret() else " ".join(args))
     return node_main(sys.argv[2:])
 
 

@@ -305,6 +305,17 @@ def test_without_a_title_only_a_command_line_with_a_password_is_hidden(
     assert ("--set-proc-title" not in title_of(process.pid)) == is_hidden
 
 
+@pytest.mark.parametrize("variables", [(), ("LC_CTYPE=C", "A=1")])
+@pytest.mark.parametrize("title", ["yes", "no"])
+def test_the_password_is_hidden_in_any_environment(
+    run: Run, tmp_path: Path, variables: tuple[str, ...], title: str
+) -> None:
+    program = ["env", "-i", *variables, *NODE]
+    process, _ = run("--requirepass", "hunter2", "--set-proc-title", title, program=program)
+    until_logged(tmp_path)
+    assert re.fullmatch(r"starling node( 127.0.0.1:\d+)?", title_of(process.pid))
+
+
 def test_title_variables() -> None:
     options = ServerOptions()
     options.set("proc-title-template", ["{{{port}} {tls-port} {listen-addr} {unixsocket} {server-mode}"])
