@@ -1,19 +1,24 @@
-"""Removes passwords from requests before they are shown by MONITOR or stored in SLOWLOG."""
+"""Decides who may read secrets, and removes them from the requests that MONITOR and SLOWLOG show."""
 
 from __future__ import annotations
 
 from typing import Final
 
-from starling.cluster.spec.options import BY_NAME
+from starling.cluster.session.acl.user import User
+from starling.cluster.spec.options import SECRETS
 
 HIDDEN: Final = b"(redacted)"
-_SECRET_OPTIONS: Final = frozenset(name.encode() for name, option in BY_NAME.items() if option.secret)
 _ALL_FROM: Final = {"auth": 1, "acl|setuser": 2, "cluster|shared": 4}
 """Maps a command name to the argv index from which all its arguments are hidden in MONITOR and SLOWLOG."""
 _OPTIONS_FROM: Final = {"hello": 2, "migrate": 6, "config|set": 2}
 """Maps a command name to the argv index at which its options start. Passwords that follow options such as
 AUTH are hidden in MONITOR and SLOWLOG.
 """
+
+
+def may_read_secrets(restricted_user: User | None) -> bool:
+    """Only a user who may set a secret reads it. Any other would gain rights by logging in with it."""
+    return restricted_user is None or any(each.permits("config|set") for each in restricted_user.selectors)
 
 
 def redacted(name: str, argv: list[bytes]) -> list[bytes]:
@@ -43,7 +48,7 @@ def _argument_counts(name: str, option: bytes) -> tuple[int, int]:
     shown, and how many after those must be hidden as secrets.
     """
     if name == "config|set":
-        return (0, 1) if option in _SECRET_OPTIONS else (1, 0)
+        return (0, 1) if option in SECRETS else (1, 0)
     if name == "hello":
         return {b"auth": (0, 2), b"setname": (1, 0)}.get(option, (0, 0))
     return 0, {b"auth": 1, b"auth2": 2}.get(option, 0)

@@ -57,6 +57,9 @@ BY_NAME: dict[str, Option[Any]] = DIRECTIVES | {
 }
 """Every directive by its canonical name and by its alias."""
 
+SECRETS = frozenset(name.encode() for name, option in BY_NAME.items() if option.secret)
+"""The names and aliases of the directives that hold secrets."""
+
 SECRET_FILES: dict[str, Option[Any]] = {
     name.removesuffix("-file"): option
     for name, option in DIRECTIVES.items()

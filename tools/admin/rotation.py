@@ -9,7 +9,7 @@ from starling.tools.lib.client.connection import Client, ServerError, show
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.settings.change import Changes
 from starling.tools.lib.settings.state import DIRECTIVE, USER, FileEntry, NodeSettings, read_settings
-from starling.tools.lib.settings.values import passwords, printable
+from starling.tools.lib.settings.values import allowed_commands, passwords, printable
 
 
 class Rotation:
@@ -60,7 +60,7 @@ class Rotation:
 
     @property
     def _sets_requirepass(self) -> bool:
-        return self._user == "default" and any(_directive(node, "requirepass") for node in self._nodes)
+        return self._user == "default" and any(_is_set(node, "requirepass") for node in self._nodes)
 
     @property
     def _has_masterauth_file(self) -> bool:
@@ -76,9 +76,7 @@ class Rotation:
 
     def _switch_replicas(self) -> None:
         """Members log in to each other with masterauth. With shared state, it is only their fallback."""
-        users = {
-            _directive(one, "masteruser") or "default" for one in self._nodes if _directive(one, "masterauth")
-        }
+        users = {self._masteruser(node) for node in self._nodes if _is_set(node, "masterauth")}
         if self._user not in users:
             return
         if len(users) > 1:
@@ -92,6 +90,12 @@ class Rotation:
             if self._changes.unshared or error.code != "NOPERM":
                 raise
 
+    def _masteruser(self, node: NodeSettings) -> str:
+        """If the name is hidden from us, it may be that of any user who can sync."""
+        if "masteruser" in node.hidden:
+            return self._user if "psync" in allowed_commands(node.values[USER][self._user]) else ""
+        return _directive(node, "masteruser") or "default"
+
     def _follow_masterauth_files(self) -> None:
         """Updates the nodes whose file has changed. Sharing the password would store it in clear text."""
         command = "CONFIG", "SET", "masterauth", self._password
@@ -104,6 +108,10 @@ class Rotation:
 def _unapplied(client: Client) -> list[FileEntry]:
     files = read_settings(client).files
     return [each for each in files.differences if each.source == "file"] if files else []
+
+
+def _is_set(node: NodeSettings, secret: str) -> bool:
+    return secret in node.hidden or bool(_directive(node, secret))
 
 
 def _directive(node: NodeSettings, name: str) -> str:

@@ -15,10 +15,12 @@ from starling.cluster.core.core import Core
 from starling.cluster.core.data.shared_content import Kind
 from starling.cluster.core.data.shared_io import NOT_SHARED
 from starling.cluster.server.context import Context
+from starling.cluster.server.redaction import may_read_secrets
 from starling.cluster.server.shared.entries import DEFAULT_USER, KIND_NAMES, REQUIREPASS, shared_entries
 from starling.cluster.server.shared.files import FileReport
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import CommandError
+from starling.cluster.spec.options import SECRETS
 from starling.protocol.resp.types import Reply
 
 _CHANGES: Final = {
@@ -129,8 +131,9 @@ def _files(ctx: Context) -> Reply:
 def _list(ctx: Context, core: Core, kinds: list[Kind]) -> Reply:
     for each in kinds:
         require_command(ctx, _READERS[each], "CLUSTER SHARED")
+    hidden = () if may_read_secrets(ctx.client.restricted_user) else SECRETS
     return [
         {b"kind": KIND_NAMES[kind].encode(), b"name": name, b"value": entry.value, b"version": entry.version}
         for (kind, name), entry in sorted(shared_entries(core.shared.content).items())
-        if kind in kinds
+        if kind in kinds and not (kind == Kind.DIRECTIVE and entry.value and name in hidden)
     ]

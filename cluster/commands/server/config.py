@@ -7,10 +7,11 @@ from contextlib import suppress
 from starling.cluster.commands.helptext import help_of
 from starling.cluster.commands.sharing import share_afterwards, share_or_run, shares_changes
 from starling.cluster.server.context import Context
+from starling.cluster.server.redaction import may_read_secrets
 from starling.cluster.server.shared.draft import Plan
 from starling.cluster.spec.command import ON_ALL_NODES, command, container
 from starling.cluster.spec.errors import LOADING, QUOTED_BYTES_MAX, SYNTAX, CommandError
-from starling.cluster.spec.options import BY_NAME, ChangeRefused, why_not_shared
+from starling.cluster.spec.options import BY_NAME, SECRETS, ChangeRefused, why_not_shared
 from starling.protocol.glob import is_plain, matcher
 from starling.protocol.resp.types import OK, Reply
 
@@ -58,6 +59,9 @@ def config_get(ctx: Context, *patterns: bytes) -> Reply:
         attribute, default, text = _SHOWN[name]
         value = values[attribute]
         found[name] = text if value is default else _encoded(BY_NAME[name.decode()].show(value))
+    if not may_read_secrets(ctx.client.restricted_user):
+        # A client could take a placeholder or an empty string for the value, and copy it to another node.
+        return {name: text for name, text in found.items() if not (text and name in SECRETS)}
     return found
 
 
@@ -204,6 +208,8 @@ def config_startup(ctx: Context) -> Reply:
 
     The process title hides the command line, which `starling chaos` needs to restart a node.
     """
+    if not may_read_secrets(ctx.client.restricted_user):
+        raise CommandError("NOPERM CONFIG STARTUP shows secrets, so it needs the permission for 'config|set'")
     arguments, directory, environment = ctx.server.host.startup
     return {
         b"arguments": [*map(_encoded, arguments)],

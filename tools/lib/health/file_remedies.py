@@ -90,8 +90,10 @@ def needs_no_password(rules: str | None) -> bool:
     return "nopass" in passwords(rules)
 
 
-def has_retired_requirepass(node: NodeSettings) -> bool:
+def may_have_retired_requirepass(node: NodeSettings) -> bool:
     """ACL SETUSER leaves requirepass as it was, so its value may no longer be valid."""
+    if "requirepass" in node.hidden:
+        return True
     password = node.values.get(DIRECTIVE, {}).get("requirepass", "")
     return bool(password) and not accepts(node.values.get(USER, {}).get("default"), password)
 
@@ -207,7 +209,7 @@ class FileDrift:
         if needs_no_password(entry.configured) and not needs_no_password(entry.in_force):
             action += ", which need no password"
         # ACL LOAD falls back to the password that the node has read from requirepass-file at its start.
-        is_safe = not any(map(has_retired_requirepass, self.all_nodes))
+        is_safe = not any(map(may_have_retired_requirepass, self.all_nodes))
         if not entry.shared and is_safe and all(map(self._can_load, self.nodes.values())):
             return action, self._locally("ACL LOAD")
         keeps = passwords(entry.configured) == passwords(entry.in_force)

@@ -10,7 +10,9 @@ from collections.abc import Sequence
 from starling.cluster.spec.option_kinds import quote
 from starling.cluster.spec.options import DIRECTIVES
 from starling.tools.lib.client.connection import Client, as_dict
+from starling.tools.lib.errors import AdminError
 from starling.tools.lib.local.node_dir import NodeDir
+from starling.tools.lib.settings.state import read_directives
 
 _SET_BY_UP = {
     *("port", "tls-port", "cluster-enabled", "replicaof"),
@@ -22,6 +24,8 @@ def adopt(node_dir: NodeDir, pid: int, client: Client) -> None:
     """Saves a running node's settings and pid in its directory. Raises AdminError if CONFIG GET fails."""
     reply = [each.decode(errors="surrogateescape") for each in client.call("CONFIG", "GET", "*")]
     values = as_dict(reply)
+    if hidden := [name for name in read_directives(client).hidden if not values.get(f"{name}-file")]:
+        raise AdminError(f"reading {min(hidden)} needs +config|set")  # The node would restart without it.
     defaults = {name: option.show(option.default) for name, option in DIRECTIVES.items()}
     if not values.get("save"):
         defaults["appendonly"] = ""  # Without its line, the files in the folder would decide.

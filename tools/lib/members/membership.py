@@ -13,6 +13,7 @@ from starling.tools.lib.client.connection import (
     Client,
     ServerError,
     UnreachableError,
+    config,
     parse_fields,
     show,
 )
@@ -28,6 +29,7 @@ from starling.tools.lib.nodes.keyspace import database_sizes
 from starling.tools.lib.nodes.migrations import running_migrations
 from starling.tools.lib.nodes.slots import show_ranges
 from starling.tools.lib.nodes.topology import Cluster, Member, known_ids, view
+from starling.tools.lib.settings.state import read_directives
 
 _WAIT_S = 30.0
 _BUILD_WAIT_S = 1800.0
@@ -110,6 +112,8 @@ def _share_secret(member: Client, new_node: Client, report: Callable[[str], None
     """Copies `cluster-secret`, the shared key of the cluster bus, from a member to a new node, which cannot
     join without it. Returns False if there is no secret or the node already has it.
     """
+    if "cluster-secret" in read_directives(member).hidden and config(new_node, "cluster-secret") == "":
+        raise AdminError("the new node has no cluster-secret, and copying the cluster's needs +config|set")
     try:
         name, secret = member.call("CONFIG", "GET", "cluster-secret")
     except ServerError, ValueError:

@@ -229,8 +229,11 @@ class Changes:
         """Adds a warning if replicas could not connect again. With a shared state they always can."""
         if not self.unshared or len(self.servers.clients) == len(self.servers.primaries):
             return
-        values = read_settings(self.client).values
-        if DIRECTIVE in values and USER in values:
+        settings = read_settings(self.client)
+        values = settings.values
+        if settings.hidden & {"masteruser", "masterauth", "requirepass"}:
+            self._warn("Without +config|set, this user cannot check that replicas can still log in")
+        elif DIRECTIVE in values and USER in values:
             directives = values[DIRECTIVE]
             user, password = (directives.get(name, "") for name in ("masteruser", "masterauth"))
             is_starling = "masterauth-file" in directives

@@ -7,7 +7,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple, TypeAlias
 
-from starling.cluster.spec.options import BY_NAME
+from starling.cluster.spec.options import BY_NAME, DIRECTIVES
 from starling.tools.lib.client.connection import Client, ServerError, as_dict, show
 from starling.tools.lib.errors import AdminError
 
@@ -19,6 +19,7 @@ _REQUESTS = {
     LIBRARY: ("FUNCTION", "LIST", "WITHCODE"),
 }
 _FILES = ("CLUSTER", "SHARED", "FILES")
+_SECRETS = frozenset(name for name, option in DIRECTIVES.items() if option.secret)
 
 Entries: TypeAlias = dict[tuple[str, str], str | None]
 """Maps a kind and a name to a directive's value, a user's rules or a library's code. None is a deletion."""
@@ -85,7 +86,13 @@ class NodeSettings:
     @property
     def release(self) -> Hashable:
         """Tells servers apart by their directives, since several report the same version."""
-        return frozenset(self.values.get(DIRECTIVE, ()))
+        return self.hidden.union(self.values.get(DIRECTIVE, ()))
+
+    @property
+    def hidden(self) -> frozenset[str]:
+        """The secrets that are set, but that Starling shows only to a user who may run CONFIG SET."""
+        directives = self.values.get(DIRECTIVE, {})
+        return _SECRETS.difference(directives) if "requirepass-file" in directives else frozenset()
 
 
 def read_settings(client: Client, *, with_libraries: bool = False) -> NodeSettings:
