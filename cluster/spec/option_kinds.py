@@ -10,6 +10,8 @@ import re
 from collections.abc import Callable
 from typing import Any, Generic, NamedTuple, TypeVar, overload
 
+from starling.cluster.spec.typing_mistakes import is_comment
+
 T = TypeVar("T")
 
 AUTO = -1
@@ -123,7 +125,7 @@ class Option(Generic[T]):
 
 def quote(text: str) -> str:
     """Quotes an argument for a config file, if it needs quoting."""
-    if text and not re.search(r"[^!#-&(-\[\]-~]", text):
+    if text and not re.search(r"[^!#-&(-\[\]-~]", text) and not is_comment(text):
         return text
     escaped = text.replace("\\", "\\\\").replace('"', '\\"').replace("\n", "\\n").replace("\r", "\\r")
     return '"' + escaped.replace("\0", "\\x00") + '"'

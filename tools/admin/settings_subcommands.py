@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import sys
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
@@ -11,6 +12,8 @@ from typing import Annotated
 
 import typer
 
+from starling.cluster.spec.typing_mistakes import stray_character, stray_character_in_user
+from starling.protocol.glob import matcher
 from starling.tools.admin.rotation import Rotation
 from starling.tools.admin.verbatim import VerbatimCommand
 from starling.tools.lib.client.access import checked_password, read_secret, with_access
@@ -33,6 +36,7 @@ from starling.tools.lib.settings.state import (
     NodeSettings,
     canonical_name,
     parse_values,
+    read_directives,
     read_shared,
     read_unstored,
 )
@@ -70,6 +74,11 @@ def _session(where: str, access: Access, *, save: bool = False, force: bool = Fa
         changes.require_saved()  # Last, so that the command has printed all its warnings.
 
 
+def _refuse_stray(where: str, stray: str, command: str) -> None:
+    if stray:
+        raise AdminError(f"{where} has {stray}. Remove it, or if it is meant, send CLUSTER SHARED {command}")
+
+
 @config.command("set", cls=VerbatimCommand)
 @with_access
 def config_set(
@@ -83,6 +92,8 @@ def config_set(
     """Set directives."""
     if len(pairs) % 2:
         raise typer.BadParameter("each directive needs one value; quote a value that has spaces")
+    for name, value in zip(pairs[::2], pairs[1::2], strict=True):
+        _refuse_stray(printable(name), stray_character(value), "CONFIG SET")
     with _session(where, access, save=save, force=rewrite_config) as changes:
         changes.apply("CONFIG", "SET", *pairs)
         changes.check_replica_login()
@@ -124,6 +135,10 @@ def _report_own_values(nodes: list[NodeSettings], names: set[str]) -> None:
         say("The valid passwords stay as they are. To change them, use `starling config set`.")
 
 
+def _matches(directive: str, patterns: list[str]) -> bool:
+    return any(matcher(os.fsencode(canonical_name(each)))(directive.encode()) for each in patterns)
+
+
 @config.command("get")
 @with_access
 def config_get(
@@ -137,6 +152,7 @@ def config_get(
 ) -> None:
     """Show the values in force, without passwords."""
     found: dict[str, dict[str, str]] = defaultdict(dict)
+    hidden: set[str] = set()
     with _session(where, access) as changes:
         errors, shared = [*changes.servers.lost], _shared(changes, DIRECTIVE)
         unstored = read_unstored(changes.client)
@@ -147,10 +163,14 @@ def config_get(
             try:
                 for name, value in parse_values(DIRECTIVE, client.call("CONFIG", "GET", *patterns)).items():
                     found[name][show(client.address)] = value
+                hidden.update(name for name in read_directives(client).hidden if _matches(name, patterns))
             except AdminError as error:
                 errors.append(str(error))
     _report_unread(errors)
-    if not found:
+    for name in sorted(hidden):
+        found.pop(name, None)  # The nodes that show it have none.
+        say(f"{name} is hidden: reading it needs +config|set.")
+    if not (found or hidden):
         raise AdminError(f"found no directive that matches {printable(' '.join(patterns))}")
     secrets: dict[str, int] = {}
     for name, by_node in sorted(found.items()):
@@ -209,6 +229,7 @@ def acl_setuser(
     access: Access,
 ) -> None:
     """Create or change a user."""
+    _refuse_stray("the name or a rule", stray_character_in_user(args), "ACL SETUSER")
     with _session(where, access, save=save, force=rewrite_config) as changes:
         changes.apply("ACL", "SETUSER", *args)
         changes.check_replica_login()

@@ -40,6 +40,10 @@ with its default, which follows Redis 7.0. Sizes take the units `k`, `kb`, `m`, 
 
 Config, ACL and password files may have any line ends and a byte-order mark. UTF-16 is converted to UTF-8.
 In any other encoding, a password or path consists of the bytes in the file.
+
+A node refuses a value with typographic quotes around it or with an invisible character, such as a no-break
+space, and a `#` comment after a value. If you mean them, use straight quotes: `requirepass "“text”"` in a
+file, and `'--requirepass "“text”"'` as one argument of the command line.
 """
 
 _REFUSED = """\

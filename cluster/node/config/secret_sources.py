@@ -8,13 +8,13 @@ password. The same holds for `masterauth` and `cluster-secret`.
 from __future__ import annotations
 
 import re
-import unicodedata
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING
 
 from starling.cluster.node.config.text_files import decode_text
 from starling.cluster.spec.option_kinds import OptionError
 from starling.cluster.spec.options import DIRECTIVES, SECRET_FILES, ServerOptions
+from starling.cluster.spec.typing_mistakes import invisible_character, is_comment, typographic_quote
 
 if TYPE_CHECKING:  # Every subcommand imports this module, and must not load the server.
     from starling.cluster.node.world import Files
@@ -22,8 +22,6 @@ if TYPE_CHECKING:  # Every subcommand imports this module, and must not load the
 VARIABLES = {name: f"STARLING_{name.upper().replace('-', '_')}" for name in SECRET_FILES}
 """The environment variable of each directive that can also be read from a file."""
 _REREAD_BYTES_MAX = 64 << 10
-_BLANK_GLYPHS = re.compile(r"[\u034f\u115f\u1160\u2800\u3164\ufe00-\ufe0f\uffa0]")
-"""The characters that show nothing, although Unicode classes them as letters, marks or symbols."""
 
 
 def load_secrets(
@@ -47,6 +45,7 @@ def load_secrets(
         elif options.value(option):
             source = f"the {name} directive"
         elif variable in environment:
+            check_variable(name, environment[variable])
             warnings += _set_secret(options, name, environment[variable].rstrip("\r\n"), variable)
             continue
         else:
@@ -73,24 +72,25 @@ def return_to_file(options: ServerOptions, name: str, files: Files, path: str) -
     return True
 
 
-def invisible_characters(secret: str, source: str) -> list[str]:
-    """Returns a warning if the secret is not what an editor shows. Trimming it would lock out the clients
-    that read the same file.
+def literal_characters(secret: str, source: str) -> list[str]:
+    """Returns a warning if the secret is not what its author may take it for. Trimming it would lock out the
+    clients that read the same file.
     """
-    text = secret.replace("\udca0", "\xa0")  # This is the no-break space of a Latin-1 file.
-    for at, char in enumerate(text):
-        if char.isspace() and at in (0, len(text) - 1):
-            what = f"{'trailing' if at else 'leading'} white space"
-        elif char != " " and (char.isspace() or _is_invisible(char)):
-            what = "an invisible character"
-        else:
-            continue
-        return [f"{source} has {what} (U+{ord(char):04X}), which counts as part of the password."]
-    return []
+    what = _quote_or_comment(secret) or invisible_character(secret)
+    return [f"{source} has {what}, which counts as part of the password."] if what else []
 
 
-def _is_invisible(char: str) -> bool:
-    return unicodedata.category(char) in ("Cc", "Cf") or bool(_BLANK_GLYPHS.match(char))
+def _quote_or_comment(secret: str) -> str:
+    return typographic_quote(secret) or ("a trailing comment" if re.search(r"\s#", secret) else "")
+
+
+def check_variable(name: str, text: str) -> None:
+    """Raises OptionError for quotes or a comment, which a shell or an env file has left in a variable."""
+    secrets = text.split() if DIRECTIVES[name].several else [text.rstrip("\r\n")]
+    if what := next(filter(None, map(_quote_or_comment, secrets)), ""):
+        raise OptionError(
+            f"{VARIABLES[name]} has {what}. Remove it, or use {name}-file if it is part of the secret."
+        )
 
 
 def _set_secret(options: ServerOptions, name: str, text: str, source: str) -> list[str]:
@@ -100,8 +100,11 @@ def _set_secret(options: ServerOptions, name: str, text: str, source: str) -> li
     if not option.several and ("\n" in text or "\r" in text):
         raise OptionError(f"{source} has more than one line. It must hold only the password.")
     secrets = text.split() if option.several else [text]
+    for number, line in enumerate(text.split("\n"), 1):
+        if len(secrets) > 1 and any(map(is_comment, line.split())):
+            raise OptionError(f"{source} has a comment on line {number}. It must hold only secrets.")
     try:
         options.set_external(name, secrets)
     except OptionError as error:
         raise OptionError(f"{source}: {error}") from error
-    return invisible_characters("".join(secrets), source)
+    return [warning for secret in secrets for warning in literal_characters(secret, source)][:1]

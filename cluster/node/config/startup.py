@@ -15,6 +15,8 @@ from starling.cluster.spec.options import OptionError, ServerOptions
 
 def load_options(options: ServerOptions, line: CommandLine, config_path: str) -> list[str]:
     """Fills `options`, enters `dir` and returns warnings. Raises ConfigError or UnreadableConfigError."""
+    if line.mistake:
+        raise ConfigError(config_file.fatal(line.mistake))
     parts = []
     if config_path:
         parts.append(_read_config_files(config_path))
@@ -25,7 +27,10 @@ def load_options(options: ServerOptions, line: CommandLine, config_path: str) ->
             raise UnreadableConfigError(
                 f"Fatal error, can't read config from stdin: {error.strerror}"
             ) from error
-    config_file.load(options, "\n".join(parts), _read_config_files, os.chdir, arguments=line.lines)
+    text, path = "\n".join(parts), "" if line.reads_stdin else config_path
+    config_file.load(
+        options, text, _read_config_files, os.chdir, arguments=line.lines, path=path, expand=matching_paths
+    )
     options.set("dir", [str(Path.cwd())])
     try:
         return load_secrets(options, os.environ, read_text_file)

@@ -18,6 +18,7 @@ from starling.cluster.session.acl.rules import (
     as_text,
 )
 from starling.cluster.session.acl.user import User, hash_of, join_selectors
+from starling.cluster.spec.typing_mistakes import COMMENT, is_comment, stray_character_in_user
 
 DEFAULT: Final = b"default"
 
@@ -182,7 +183,12 @@ class Users:
             args = line.encode(errors="surrogateescape").split()
             if not args or args[0].startswith(b"#"):
                 continue
-            if args[0] != b"user" or len(args) < 2:
+            if stray := stray_character_in_user([*map(as_text, args[args[0] == b"user" :])]):
+                yield (
+                    f"{path}:{number} has {stray}. Remove it, since an ACL file has no quoting. If it is "
+                    "meant, create the user with ACL SETUSER and ACL SAVE. "
+                )
+            elif args[0] != b"user" or len(args) < 2:
                 yield f"{path}:{number} should start with user keyword followed by the username. "
             elif args[1] in seen:
                 yield f"WARNING: Duplicate user '{as_text(args[1])}' found on line {number}. "
@@ -191,7 +197,8 @@ class Users:
                 try:
                     self._read_user(args[1], args[2:])
                 except RuleError as error:
-                    yield f"{path}:{number}: {error}. "
+                    has_comment = any(is_comment(as_text(arg)) for arg in args[2:])
+                    yield f"{path}:{number}: {error}. " + f"{COMMENT} " * has_comment
 
     def _read_user(self, name: bytes, args: list[bytes]) -> None:
         """Adds the user defined by one line of an ACL file. Raises RuleError."""

@@ -14,7 +14,7 @@ from typing import Annotated, Any, TypeAlias
 
 import typer
 
-from starling.cluster.node.config.secret_sources import invisible_characters
+from starling.cluster.node.config.secret_sources import literal_characters
 from starling.cluster.node.config.text_files import decode_text
 from starling.tools.lib.client.connection import Access, Address, ServerError, parse_address
 from starling.tools.lib.client.tls import tls_context
@@ -64,8 +64,8 @@ def read_secret(path: Path) -> str:
 
 @functools.cache
 def checked_password(password: str, source: Path | str) -> str:
-    """Returns the password unchanged, and warns once about invisible characters in it."""
-    for warning in invisible_characters(password, str(source)):
+    """Returns the password unchanged, and warns once about quotes or invisible characters in it."""
+    for warning in literal_characters(password, str(source)):
         print_error(f"[WARNING] {warning}")
     return password
 

@@ -6,7 +6,8 @@ import os
 from collections.abc import Mapping
 from pathlib import Path
 
-from starling.cluster.node.config.secret_sources import VARIABLES
+from starling.cluster.node.config.secret_sources import VARIABLES, check_variable
+from starling.cluster.spec.option_kinds import OptionError
 from starling.tools.lib.client.access import read_secret
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.files.durable import make_folder, write_file
@@ -35,6 +36,10 @@ def save_variables(folder: Path, given: Mapping[str, str]) -> dict[str, str]:
             continue
         if not os.environ[variable].strip():
             raise AdminError(f"{variable} is empty. Put a secret in it, or unset it to run without {name}")
+        try:
+            check_variable(name, os.environ[variable])
+        except OptionError as error:
+            raise AdminError(str(error)) from error
         path = _file(folder, name)
         make_folder(path.parent, 0o700)
         write_file(path, os.fsencode(os.environ[variable]))
