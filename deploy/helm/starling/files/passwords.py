@@ -11,6 +11,7 @@ This script is part of the chart, so that it does not depend on the version of t
 
 import hashlib
 import os
+import ssl
 import sys
 import time
 from typing import Any
@@ -40,6 +41,8 @@ def log_in(candidates: list[bytes], host: str, port: str, tls_folder: str = "") 
         files = {"ssl_ca_certs": "ca.crt", "ssl_certfile": "tls.crt", "ssl_keyfile": "tls.key"}
         options |= {option: f"{tls_folder}/{name}" for option, name in files.items()}
         options |= {"ssl": True, "ssl_check_hostname": False}
+        # Python's strict checks reject certificates that the nodes accept, such as a CA without key usage.
+        options["ssl_exclude_verify_flags"] = [ssl.VERIFY_X509_STRICT]
     for password in candidates:
         client = redis.Redis(host, int(port), **options | {"password": password})
         try:
