@@ -68,6 +68,5 @@ class ErrorLog:
         self._logged[kind] = (now_ms, 0)
         more = f" ({skipped} more since the last report)" if skipped else ""
         self._log("warning", f"Unhandled error in {where}: {error!r}{more}")
-        # One log entry per line: Log truncates a long entry, which would cut off the innermost frames.
         for line in "".join(traceback.format_exception(error, limit=-_FRAMES_MAX)).splitlines():
             self._log("warning", f"  {line}")

@@ -6,6 +6,7 @@ import json
 import re
 from collections.abc import Callable
 from datetime import datetime
+from itertools import accumulate
 
 from starling.cluster.spec.options import ServerOptions
 
@@ -13,10 +14,19 @@ LEVELS = ("debug", "verbose", "notice", "warning", "nothing")
 _MARKS = dict(zip(LEVELS, ".-*#", strict=False))
 _ROLES = {"C": "RDB/AOF", "M": "primary", "S": "replica"}
 _LINE_CHARACTERS_MAX = 1024
+_TAIL_CHARACTERS_MAX = 4096
 _QUOTES_DATA = re.compile(r"Traceback|Unhandled error|^  |Failed to apply|\b[Kk]ey [b'\"]")
 """Matches the log entries whose quoted text may be a key or a value."""
 _QUOTED = re.compile(r"""(?<![\w.>])(?<!File )b?['"].*""")
 """Matches from a line's first quote to its end, because the data may itself contain quotes."""
+
+
+def _shortened(text: str) -> list[str]:
+    """Returns an entry's first line and as many of its last as fit, since a traceback ends with its cause."""
+    first, *rest = (line[:_LINE_CHARACTERS_MAX] for line in text.split("\n"))
+    sizes = accumulate(len(line) + 2 for line in reversed(rest))
+    omitted = sum(size > _TAIL_CHARACTERS_MAX for size in sizes)
+    return [first, *(["..."] if omitted else []), *rest[omitted:]]
 
 
 class Log:
@@ -52,7 +62,7 @@ class Log:
         if self._hides_data and _QUOTES_DATA.search(text):
             text = _QUOTED.sub("*redacted*", text)
         # Escape line breaks, so that client-supplied text cannot forge log lines.
-        shown = text.replace("\r", "\\r").replace("\n", "\\n")[:_LINE_CHARACTERS_MAX]
+        shown = "\\n".join(_shortened(text.replace("\r", "\\r")))
         self._write(self._line(level, shown))
         if self._forward is not None:
             self._forward(level, shown)

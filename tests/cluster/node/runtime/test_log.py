@@ -91,3 +91,14 @@ def test_user_data_can_be_hidden(text: str) -> None:
     assert text[:12] in lines[0]
     assert ('File "x.py", line 1' in lines[0]) == ("x.py" in text)
     assert lines[1].endswith("Can't open 'users.acl'")
+
+
+@pytest.mark.parametrize("message", ["the cause", "the cause" + "x" * 100_000])
+def test_a_long_traceback_keeps_its_end(message: str) -> None:
+    lines: list[str] = []
+    frames = "".join(f'  File "{"folder/" * 10}x.py", line {number}\n' for number in range(500))
+    configured(lines, {})("warning", f"Internal error in get:\nTraceback:\n{frames}KeyError: {message}\n")
+    [line] = lines
+    assert r"Internal error in get:\n...\n" in line
+    assert r"line 499\nKeyError: the cause" in line
+    assert len(line) < 5000 and "\n" not in line
