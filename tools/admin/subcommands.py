@@ -198,14 +198,12 @@ def events(
     access: Access,
 ) -> None:
     """Show cluster events: failures, elections and slot moves (Starling nodes only)."""
-    reader = EventReader(_connect(where, access, TIMEOUT_S))
     formatter = EventFormatter()
-    try:
+    with closing(_connect(where, access, TIMEOUT_S)) as cluster, suppress(KeyboardInterrupt):
+        reader = EventReader(cluster)
         for event in stream_events(reader, follow=follow):
             text = describe_event(event, reader.names)
             say(*([event.as_json(text)] if as_json else formatter.lines(event, text)))
-    except KeyboardInterrupt:
-        return
 
 
 @app.command()

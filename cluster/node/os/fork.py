@@ -26,6 +26,7 @@ from typing import NoReturn
 from starling.cluster.node.os.descriptors import RESERVE
 from starling.cluster.node.os.files import OsFiles, temporary_name
 from starling.cluster.node.os.system import (
+    fork,
     grow_pipe,
     open_descriptors,
     signal_on_parent_death,
@@ -84,7 +85,7 @@ class ForkedChild:
             self._data, data_end, self._failure, failure_end, self._reports, reports_end = pipes
             grow_pipe(self._data, _PIPE_BYTES)
             begin_ns = time.perf_counter_ns()
-            self.pid = os.fork()
+            self.pid = fork()
         except BaseException:
             for descriptor in pipes:
                 os.close(descriptor)

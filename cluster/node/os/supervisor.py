@@ -10,6 +10,7 @@ import signal
 import socket
 
 from starling.cluster.node.os.descriptors import RESERVE
+from starling.cluster.node.os.system import fork
 from starling.cluster.node.runtime.errors import RESOURCE_ERRORS, error_text
 from starling.cluster.node.runtime.log import Log
 
@@ -58,7 +59,7 @@ def notify_systemd(log: Log, message: str) -> None:
 
 def become_daemon() -> None:
     """Forks and exits the parent. The child continues in a new session, detached from the terminal."""
-    if os.fork():
+    if fork():
         os._exit(0)
     os.setsid()
     null = os.open(os.devnull, os.O_RDWR)

@@ -13,6 +13,7 @@ import resource
 import signal
 import socket
 import sys
+import warnings
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from functools import cache
@@ -31,6 +32,15 @@ _AT_FDCWD, _RENAME_EXCHANGE = -100, 2
 _PR_SET_PDEATHSIG = 1
 _TCP_RXT_CONNDROPTIME = 0x80
 """From macOS's netinet/tcp.h: the seconds of retransmission after which a connection is dropped."""
+
+
+def fork() -> int:
+    """Like os.fork(), but without Python's warning about threads, whose locks our children never take.
+
+    With PYTHONWARNINGS=error, that warning would be raised after the fork, and lose the child's pid.
+    """
+    warnings.filterwarnings("ignore", "This process .* is multi-threaded", DeprecationWarning)
+    return os.fork()
 
 
 @cache

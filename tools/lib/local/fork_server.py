@@ -22,7 +22,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 import psutil
 
-from starling.cluster.node.os.system import CAN_FORK_WITHOUT_EXEC
+from starling.cluster.node.os.system import CAN_FORK_WITHOUT_EXEC, fork
 
 if TYPE_CHECKING:
     from starling.tools.lib.local.node_dir import NodeDir
@@ -169,7 +169,7 @@ def serve() -> list[str]:
             # Change directory before forking, because NodeDir.pid() recognises a node by its working
             # directory.
             os.chdir(folder)
-            reply: int | None = os.fork()
+            reply: int | None = fork()
             if not reply:
                 _detach(log)
                 return list(args)
