@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from starling.cluster.engine.command_table import CommandEntry
 from starling.cluster.server.context import Context
-from starling.cluster.spec.errors import UNCERTAIN, CommandError
+from starling.cluster.spec.errors import CommandError
+from starling.cluster.spec.uncertain import Uncertain
 from starling.cluster.store.key_effects import is_empty, replacement_command
 from starling.cluster.store.key_entry import expiry_of, value_in
 from starling.protocol.resp.types import ErrorReply
 
-OUT_OF_MEMORY = ErrorReply(UNCERTAIN + b"out of memory: the node could not allocate what the command needs")
+OUT_OF_MEMORY = Uncertain.OUT_OF_MEMORY.error()
 _ALLOCATE_FIRST = ("string", "bitmap")
 """The command groups that allocate before they change a key, and report each change at once."""
 
@@ -27,6 +28,8 @@ def recover(ctx: Context, entry: CommandEntry, error: Exception, has_reported_ch
         reply, may_have_written = OUT_OF_MEMORY, entry.spec.group not in _ALLOCATE_FIRST
     else:
         reply, may_have_written = ctx.server.internal_error(ctx.argv[0]), True
+        if entry.writes:
+            reply = Uncertain.INTERRUPTED.error(reply)
     ctx.rewritten = None
     # Scripts and custom commands have no targets, because they propagate their own changes.
     if entry.writes and entry.targets and (has_reported_changes or may_have_written):

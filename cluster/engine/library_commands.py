@@ -17,6 +17,7 @@ from starling.cluster.session.session import Kind
 from starling.cluster.session.waiters import Waiter
 from starling.cluster.spec.command import Handler
 from starling.cluster.spec.errors import CommandError
+from starling.cluster.spec.uncertain import Uncertain, invites_resend
 from starling.protocol.resp.types import LATER, NO_REPLY, ErrorReply, Reply
 
 WRITES_PAUSED = "TRYAGAIN Writes are paused, and this command is not declared with the WRITE flag"
@@ -35,13 +36,10 @@ def _call(
     propagation: Propagation, entry: CommandEntry, handler: Handler, outer: Context, *args: bytes
 ) -> Reply:
     ctx = LibraryContext(outer, partial(_propagate, propagation, outer), partial(_check_write, entry, outer))
-    try:
-        reply = _reply_of(ctx, call_custom(handler, ctx, *args))
-    finally:
-        ctx.finish()
+    reply = _run(ctx, handler, ctx, *args)
     waiter = outer.session.waiting
     if reply is LATER and isinstance(waiter, Waiter):
-        waiter.attempt = partial(_attempt, ctx, waiter.attempt)
+        waiter.attempt = partial(_run, ctx, waiter.attempt)
     return reply
 
 
@@ -59,12 +57,18 @@ def _reply_of(ctx: LibraryContext, result: object) -> Reply:
         raise CommandError(f"ERR {error} in command '{name}'") from error
 
 
-def _attempt(ctx: LibraryContext, attempt: Callable[[bytes], Reply], key: bytes) -> Reply:
-    """Retries a blocked custom (`load-library`) command because `key` has changed, and returns its reply."""
+def _run(ctx: LibraryContext, handler: Callable[..., object], *args: object) -> Reply:
+    """Calls a custom command's handler, or its next attempt after it has blocked, and returns the reply."""
+    dirty = ctx.server.dirty
     try:
-        return _reply_of(ctx, call_custom(attempt, key))
-    finally:
-        ctx.finish()
+        try:
+            return _reply_of(ctx, call_custom(handler, *args))
+        finally:
+            ctx.finish()
+    except CommandError as error:
+        if ctx.server.dirty != dirty and invites_resend(error.reply):
+            raise CommandError(Uncertain.INTERRUPTED.error(error.reply)) from error
+        raise
 
 
 def _propagate(propagation: Propagation, ctx: Context, database: int, argv: list[bytes]) -> None:

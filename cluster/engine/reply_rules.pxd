@@ -13,6 +13,7 @@ from starling.cluster.server.stored_writes cimport StoredWrites
 from starling.cluster.session.session cimport Session
 
 cdef object _NORMAL, _PUBSUB, _QUEUED, _NULL_ARRAY
+cdef frozenset _MAY_END
 cdef long long _NEVER
 
 
@@ -35,8 +36,9 @@ cdef class ReplyRules:
                    entry=CommandEntry, mark=Mark, calls=Mark, has_written=cython.bint, need=Requirement)
     cpdef Requirement requirement_for(self, Session session, list argv, object reply, long long began_offset,
                                       long long began_count, long long now_ms)
+    cpdef bint ends_connection(self, Session session, list argv) except -1
     @cython.locals(need=Requirement)
-    cdef Requirement _for_write(self, long long offset, long long aof_bytes)
+    cdef Requirement _for_write(self, long long offset, long long aof_bytes, bint is_ending)
     @cython.locals(acks=WriteAcks, awaits_disk=cython.bint, need=Requirement)
     cdef Requirement _for_read(self, Mark mark, bint has_acks)
     cpdef Requirement for_message(self)

@@ -23,11 +23,15 @@ from starling.cluster.engine.unsafe_writes import KEY_LISTINGS, Mark
 from starling.cluster.engine.write_acks import WriteAcks
 from starling.cluster.server.server import Server
 from starling.cluster.session.session import Kind, Session
+from starling.cluster.spec.uncertain import ENDING_COMMANDS, ends_connection
+from starling.protocol.gossip.capabilities import KNOWS_UNCERTAIN
 from starling.protocol.gossip.health import NodeHealth
+from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.types import NULL_ARRAY, QUEUED, ErrorReply, Reply
 
 _NORMAL, _PUBSUB, _QUEUED, _NULL_ARRAY, _NEVER = Kind.NORMAL, Kind.PUBSUB, QUEUED, NULL_ARRAY, NEVER
 _EXEC = [b"exec"]
+_MAY_END = ENDING_COMMANDS | {"restore-asking"}
 
 
 class ReplyRules:
@@ -73,7 +77,9 @@ class ReplyRules:
         has_acks = acks.is_on and acks.covers(session, now_ms)
         if has_acks and session.write_offset != began_offset:
             is_done = acks.note_write(session.write_offset)
-            return None if is_done and not aof_bytes else self._for_write(session.write_offset, aof_bytes)
+            if is_done and not aof_bytes:
+                return None
+            return self._for_write(session.write_offset, aof_bytes, self.ends_connection(session, argv))
         if not aof_bytes and (not has_acks or acks.is_any_read_safe()):
             return None
         # After a delayed EXEC, `argv` is the transaction's last command.
@@ -98,7 +104,7 @@ class ReplyRules:
             return self._without_data(entry, argv, reply, has_acks=has_acks, has_written=has_written)
         if has_written and "readonly" not in entry.flags:
             if not has_acks:
-                return self._for_write(-1, aof_bytes)
+                return self._for_write(-1, aof_bytes, self.ends_connection(session, argv))
             mark = self._unsafe.latest  # A script may have written to the AOF alone.
         if self._replication.primary is not None or (
             self._server.is_sharded and entry.is_fanned_out(session)
@@ -108,13 +114,26 @@ class ReplyRules:
         # Without a backlog, as on a primary that has never had a replica, no write advances the offset.
         if need is not None and (began_count >= 0 or self._replication.backlog is None):
             need.may_have_written = began_count != self._unsafe.count and "readonly" not in entry.flags
+            need.ends_connection = need.may_have_written and self.ends_connection(session, argv)
         return need
 
-    def _for_write(self, offset: int, aof_bytes: int) -> Requirement:
+    def ends_connection(self, session: Session, argv: list[bytes]) -> bool:
+        """Returns whether to close the connection if the outcome of its last request is unknown."""
+        if session.last_command not in _MAY_END:
+            return False
+        core = self._server.core
+        if session.last_command == "restore-asking":
+            # A source of release 2.0 would take UNCERTAIN for a refusal, and overlook the copy on this node.
+            source = None if core is None else core.members.get(core.importing.get(key_slot(argv[1]), ""))
+            return source is not None and not source.supports(KNOWS_UNCERTAIN)
+        # The entry node of a routed client closes that client's connection.
+        return session.origin.stream is None and ends_connection(session.last_command, argv)
+
+    def _for_write(self, offset: int, aof_bytes: int, is_ending: bool) -> Requirement:
         need = self._writes
-        if need is None or (need.offset < 0) != (offset < 0):
+        if need is None or (need.offset < 0) != (offset < 0) or need.ends_connection != is_ending:
             need = self._writes = Requirement(aof_bytes)
-            need.writes = True
+            need.writes, need.ends_connection = True, is_ending
         need.aof_bytes = max(need.aof_bytes, aof_bytes)
         if offset >= 0:
             need.offset, need.deadline_ms = max(need.offset, offset), self._acks.deadline_ms()
@@ -195,3 +214,8 @@ class ReplyRules:
         if need.offset < 0 or self._acks.is_met(need):
             return b""
         return need.timeout_error() if now_ms >= need.deadline_ms else None
+
+    def count_replaced(self, error: bytes, count: int) -> None:
+        """Counts a result of outcome() that has replaced `count` replies, for INFO errorstats."""
+        for _ in range(count):
+            self._server.statistics.count_error(error[1:])

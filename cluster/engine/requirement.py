@@ -4,16 +4,12 @@ from __future__ import annotations
 
 from typing import Final
 
-# A MIGRATE source recognises these errors by their first words (UNCONFIRMED in migrate.py), also across
-# releases, so their text must not change.
-WRITE_TIMEOUT_ERROR: Final = (
-    b"-NOREPLICAS Not enough replicas have acknowledged the write in time. It may have been applied, and may "
-    b"still be lost.\r\n"
-)
+from starling.cluster.spec.uncertain import Uncertain
+
+WRITE_TIMEOUT_ERROR: Final = b"-%b\r\n" % Uncertain.NOT_ACKNOWLEDGED.error()
 READ_TIMEOUT_ERROR: Final = (
     b"-NOREPLICAS What this node holds could not be confirmed by the others in time. Nothing was changed.\r\n"
 )
-WRITE_NOT_STORED: Final = "MISCONF The write could not be stored"
 NEVER: Final = (1 << 63) - 1
 
 
@@ -26,6 +22,7 @@ class Requirement:
     - `may_have_written`: it waits like a read, but an error must not say that nothing was changed.
     - `redirects`: the reply sends the client to another shard, as ASK does. Like a write, it waits for the
       configured number of replicas.
+    - `ends_connection`: an error would not do for this write, so the connection closes instead.
     - `is_lenient`: no error may take its place, so it is sent even if the disk fails.
     - `deadline_ms`: when the wait for replicas ends with an error. A slow disk alone causes none.
     """
@@ -33,14 +30,12 @@ class Requirement:
     def __init__(self, aof_bytes: int) -> None:
         self.aof_bytes = aof_bytes
         self.offset, self.request_ms, self.deadline_ms = -1, 0, NEVER
-        self.writes = self.may_have_written = self.redirects = self.is_lenient = False
+        self.writes = self.may_have_written = self.redirects = self.ends_connection = self.is_lenient = False
 
     def timeout_error(self) -> bytes:
         return WRITE_TIMEOUT_ERROR if self.writes or self.may_have_written else READ_TIMEOUT_ERROR
 
     def disk_error(self, reason: str) -> bytes:
         if self.writes or self.may_have_written:
-            text = f"{WRITE_NOT_STORED} ({reason}). It may have been applied, and may still be lost."
-        else:
-            text = f"MISCONF The reply could show a write that is not stored ({reason})."
-        return f"-{text}\r\n".encode()
+            return b"-%b\r\n" % Uncertain.NOT_STORED.error(reason.encode())
+        return f"-MISCONF The reply could show a write that is not stored ({reason}).\r\n".encode()

@@ -30,8 +30,9 @@ from starling.cluster.server.selection import note_error
 from starling.cluster.server.server import Server
 from starling.cluster.session.session import NO_KEYS, SCRIPT_ADDRESS, SEVERAL_SLOTS, Kind, Session
 from starling.cluster.spec.client_origin import PLAIN_ORIGIN
-from starling.cluster.spec.errors import ABORTED, UNCERTAIN, CommandError
+from starling.cluster.spec.errors import ABORTED, CommandError
 from starling.cluster.spec.shard_limits import KEYLESS_IN_SCRIPT, NO_CLUSTER, UNDECLARED_KEY
+from starling.cluster.spec.uncertain import Uncertain, invites_resend
 from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.types import LATER, ErrorReply, Reply
 
@@ -56,7 +57,6 @@ _NOT_LOCAL = b"Script attempted to access a non local key in a cluster node"
 _CONNECTED = ("monitor", "sync", "psync", "replconf", "shutdown", "reset", "client|tracking")
 _LOAD_NS_MAX = 500_000_000
 _ABANDONED = ABORTED + b"Script aborted and its writes discarded, because this primary has been replaced"
-_REPLACED = UNCERTAIN + b"This primary was replaced while the script ran, so its writes may be lost"
 UNKNOWN = b"ERR Unknown Redis command called from script"
 
 
@@ -71,7 +71,7 @@ def _interruption(running: RunningScript, reason: bytes) -> bytes:
     """Returns the error for a passing obstacle. Cluster clients would resend after CLUSTERDOWN or TRYAGAIN,
     and so repeat the script's earlier writes.
     """
-    return (UNCERTAIN if running.has_written else ABORTED) + reason
+    return Uncertain.INTERRUPTED.error(reason) if running.has_written else ABORTED + reason
 
 
 def _declares(flags: frozenset[str] | None, flag: str) -> bool:
@@ -186,7 +186,7 @@ class ScriptCalls:
         has_written = session.write_offset != self._view.write_offset
         self._unfreeze()
         if has_written and reply is not LATER and self.is_replaced():
-            reply = ErrorReply(_REPLACED)
+            reply = Uncertain.REPLACED.error()
         if self._on_abandoned is not None:
             on_abandoned, self._on_abandoned = self._on_abandoned, None
             writes = [argv for _, argv, _ in self._propagation.pending]
@@ -378,6 +378,8 @@ class ScriptCalls:
             reply = self._executor.call_from_script(self._session, entry, argv)
         if type(reply) is ErrorReply:
             note_error(self._session, "" if entry is None else entry.name, argv)
+            if self._running.has_written and invites_resend(reply):  # It may become the script's reply.
+                return Uncertain.INTERRUPTED.error(reply)
         return reply
 
     def _check_command(self, entry: CommandEntry, argv: list[bytes]) -> bytes | None:

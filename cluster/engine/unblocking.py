@@ -17,6 +17,7 @@ from starling.cluster.session.session import Session
 from starling.cluster.session.waiters import Waiter
 from starling.cluster.session.waits import WaitReason
 from starling.cluster.session.watches import DbKey
+from starling.cluster.spec.uncertain import is_uncertain
 from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.types import LATER, ErrorReply, Reply
 
@@ -135,8 +136,11 @@ class Unblocker:
         if not isinstance(waiter, Waiter):
             return False
         self._server.statistics.of(session.last_command).failed_calls += 1
+        reply = waiter.timeout_reply()
+        if type(reply) is ErrorReply and is_uncertain(reply):
+            error = None  # The change goes on without its client.
         session.rejection = error
-        self.end(waiter, waiter.timeout_reply() if error is None else error)
+        self.end(waiter, reply if error is None else error)
         return True
 
     def forget(self, session: Session) -> None:

@@ -30,9 +30,7 @@ def c_string(argument: bytes, bytes_max: int | None = None) -> bytes:
     return argument.partition(b"\0")[0][:bytes_max]
 
 
-UNCERTAIN = b"UNCERTAIN "
-"""The code of an error for a write that may have been applied. Clients raise a code that they do not know,
-and do not resend. phpredis only returns false for ERR, and some clients resend after MASTERDOWN or LOADING.
-"""
 ABORTED = b"ABORTED "
-"""Likewise, the code for a request that was interrupted before it changed anything."""
+"""The code for a request that was interrupted before it changed anything. phpredis raises a code that it does
+not know, but only returns false for ERR. See uncertain.py for a request that may have changed something.
+"""

@@ -34,13 +34,14 @@ class Uncertain(Enum):
         b"be lost."
     )
     NOT_STORED = b"The write could not be stored ({}). It may have been applied, and may still be lost."
+    BEFORE_WRITE = b"The read could not be confirmed. A later write of its pipeline may have been applied."
     OUT_OF_MEMORY = b"out of memory: the node could not allocate what the command needs"
     INTERRUPTED = b"{} (earlier writes of the request may have been applied)"
     REPLACED = b"This primary was replaced while the script ran, so its writes may be lost"
 
     NODE_LOST = b"The connection to the key's node was lost during the request. It may have been applied."
     IN_PART = b"{} (it may have been applied on other slots)"
-    CLIENTS_KILLED = b"Not every node has confirmed the kill: {}"
+    CLIENTS_KILLED = b"Killed {}"
 
     SLOT_STATE = (
         b"The slot's new state was not confirmed by the replicas and the other primaries in time. It may "
@@ -49,6 +50,7 @@ class Uncertain(Enum):
     KEYS_MIGRATED = b"The target instance may have stored keys: {}"
 
     UNCONFIRMED_CHANGE = b"The change may still take effect: {}"
+    DELETION = b"The index may have lost documents: {}"
     UNSHARED_CHANGE = b"{} (the request has run on this node)"
 
     def error(self, cause: bytes = b"") -> ErrorReply:
@@ -60,8 +62,8 @@ class Uncertain(Enum):
         return error.startswith(_CODE + head) and error.endswith(tail)
 
 
-def is_uncertain(error: bytes, start: int = 0) -> bool:
-    return error.startswith(_CODE, start)
+def is_uncertain(error: bytes) -> bool:
+    return error.startswith(_CODE)
 
 
 def invites_resend(error: bytes) -> bool:

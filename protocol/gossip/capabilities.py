@@ -1,6 +1,6 @@
 """Capabilities: the optional cluster bus features that a node advertises, so that releases can be mixed.
 
-Each is one of 64 bits, and keeps its meaning in all later releases. The next free one is 1 << 34. A node
+Each is one of 64 bits, and keeps its meaning in all later releases. The next free one is 1 << 35. A node
 keeps and ignores the bits of a later release. See docs/internals/gossip.md.
 """
 
@@ -22,7 +22,9 @@ ONE_DATABASE: Final = 1 << 32
 """The node is sharded, and its `cluster-databases` is 1."""
 DATABASES_IN_EFFECT: Final = 1 << 33
 """The node knows that every member has had several databases."""
-ALL_CAPABILITIES: Final = RELEASE_1_4 | AUTO_ACKS | CLOSED_BUS | DATABASES
+KNOWS_UNCERTAIN: Final = 1 << 34
+"""As the source of a MIGRATE, the node knows that its target may have stored a key despite UNCERTAIN."""
+ALL_CAPABILITIES: Final = RELEASE_1_4 | AUTO_ACKS | CLOSED_BUS | DATABASES | KNOWS_UNCERTAIN
 """What every node of this release advertises."""
 
 

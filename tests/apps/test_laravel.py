@@ -67,8 +67,10 @@ def test_every_job_that_was_reported_as_queued_runs_once():
     with Cluster(one_address=True, write_acks=1, node_timeout_ms=2000) as cluster, ExitStack() as stack:
         first = cluster.primary_of(QUEUE)
         entry = next(node for node in cluster.primaries() if node is not first)
-        apps = [stack.enter_context(application(entry, action)) for action in ("push", "later")]
-        with repeating(apps[0].dispatch, 0.005), repeating(apps[1].dispatch, 0.005):
+        apps = [stack.enter_context(application(entry, action)) for action in ("push", "later", "bulk")]
+        with ExitStack() as load:
+            for app in apps:
+                load.enter_context(repeating(app.dispatch, 0.005))
             await_more_jobs(apps)
             first.pause()  # The next requests stay in flight until it is failed over.
             cluster.wait_failover()
@@ -82,7 +84,8 @@ def test_every_job_that_was_reported_as_queued_runs_once():
         ran = Counter(apps[0].ask("work").split())
         assert [job for app in apps for job in app.queued if job not in ran] == []
         assert set(ran.values()) == {1}
-        assert all(any(error.startswith("UNCERTAIN ") for error in app.errors) for app in apps)
+        assert all(any(error.startswith("UNCERTAIN ") for error in app.errors) for app in apps[:2])
+        assert apps[2].errors
 
 
 def test_the_default_databases_survive_a_fourth_shard_and_a_flush_spares_the_jobs():

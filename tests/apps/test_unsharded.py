@@ -19,7 +19,7 @@ from tests.support.process import output_of
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("apps"), pytest.mark.timeout(900)]
 
 CLUSTER_ERRORS = re.compile(
-    r"\b(MOVED|CROSSSLOT|CLUSTERDOWN|MASTERDOWN|NOREPLICAS|READONLY)\b"
+    r"\b(MOVED|CROSSSLOT|CLUSTERDOWN|MASTERDOWN|NOREPLICAS|READONLY|UNCERTAIN)\b"
     r"|(Moved|CrossSlot|ClusterDown|MasterDown|ReadOnly)Error"
 )
 

@@ -23,7 +23,7 @@ def test_a_replica_that_was_stopped_replaces_its_dead_primary_at_any_age(tmp_pat
         primary, (replica,), client = cluster.primary_of("a"), cluster.replicas_of("a"), cluster.client()
         client.set("{a}old", "kept")
         replica.pause()
-        with pytest.raises(ResponseError, match="NOREPLICAS"):
+        with pytest.raises(ResponseError, match="UNCERTAIN"):
             client.set("{a}new", "in doubt")
         until("writes to be refused", lambda: b":noreplicas" in primary.admin.call("INFO", "replication"))
         assert client.get("{a}old") == b"kept"

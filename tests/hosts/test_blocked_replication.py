@@ -37,7 +37,7 @@ def test_the_logs_and_a_finding_name_the_port_and_the_nodes(network, rule, link)
     primary.filter(f"iifname eth0 tcp dport {PORT} {rule}")
     for replica in replicas if link == "new" else ():
         replica.cli("CLIENT", "KILL", "TYPE", "master")
-    assert primary.cli("SET", "key", "value").startswith("NOREPLICAS")
+    assert primary.cli("SET", "key", "value").startswith(("UNCERTAIN", "NOREPLICAS"))
     until("the warnings", lambda: all(f"client port, {port}" in each.log for each in network.hosts))
     until("both names", lambda: all(f"{each.address}:{PORT} answers" in primary.log for each in replicas))
     assert "full sync" not in primary.log[logged_before:]

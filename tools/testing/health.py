@@ -7,6 +7,7 @@ from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from typing import NamedTuple
 
+from starling.cluster.spec.uncertain import Uncertain
 from starling.tools.lib.client.connection import Client, ServerError, UnreachableError
 from starling.tools.lib.client.refusals import Refusal
 from starling.tools.lib.health import settling
@@ -78,10 +79,10 @@ def unserved(clients: Iterable[Client], key: str) -> str:
 
 def refusal(client: Client, error: ServerError) -> str:
     """Returns a message that explains why a primary rejected a write. For NOREPLICAS, it adds which replicas
-    are lacking.
+    are lacking, and likewise if they have not acknowledged it.
     """
     port = client.address[1]
-    if error.code != "NOREPLICAS":
+    if error.code != "NOREPLICAS" and not Uncertain.NOT_ACKNOWLEDGED.matches(error.reply.encode()):
         return f"{port} rejects writes: {error.reply}"
     return f"{port} rejects writes (NOREPLICAS): {missing(client) or 'its replicas have only just synced'}"
 

@@ -15,6 +15,7 @@ from starling.cluster.session.session import Kind, Session
 from starling.cluster.session.waiters import Waiter
 from starling.cluster.session.waits import WaitReason
 from starling.cluster.spec.errors import CommandError
+from starling.cluster.spec.uncertain import Uncertain
 from starling.cluster.store.values.signals import handle_signals
 from starling.protocol.data_state import DISCARDED
 from starling.protocol.resp.types import LATER, OK, ErrorReply, Reply
@@ -23,10 +24,10 @@ if TYPE_CHECKING:
     from starling.cluster.search.indexing.index import Index
 
 ATOMIC_KEYS_MAX: Final = 500
-_INTERRUPTED: Final = ErrorReply(
-    b"TRYAGAIN The node changed its role or reloaded its data before all documents were deleted"
+_INTERRUPTED: Final = Uncertain.DELETION.error(
+    b"The node changed its role or reloaded its data before all documents were deleted"
 )
-_UNBLOCKED: Final = ErrorReply(b"UNBLOCKED The documents are still being deleted")
+_UNBLOCKED: Final = Uncertain.DELETION.error(b"The documents are still being deleted")
 
 Commands = list[list[bytes]]
 

@@ -15,6 +15,7 @@ from starling.cluster.engine.sentinel_checks import SUBSCRIPTIONS_MAX
 from starling.cluster.engine.waiting_replies import WaitingConnection
 from starling.cluster.node.clients.account import MemoryAccount
 from starling.cluster.node.clients.addresses import format_address
+from starling.cluster.node.clients.drain import LINGER_MS, drain
 from starling.cluster.node.clients.output_limit import (
     SENTINEL_BYTES_MAX,
     UNCOUNTED_BYTES,
@@ -37,6 +38,7 @@ from starling.cluster.server.host import SocketState
 from starling.cluster.session.session import Kind
 from starling.cluster.session.waits import BLOCKS_IN_REDIS, WaitReason
 from starling.cluster.spec.client_origin import ClientOrigin
+from starling.cluster.spec.uncertain import is_uncertain
 from starling.protocol.resp.large_bulks import is_large
 from starling.protocol.resp.primitives import trimmed
 from starling.protocol.resp.reader import Limits, ProtocolError, QueryBufferExceeded
@@ -231,6 +233,13 @@ class ClientConnection(WaitingConnection):
         self._drop_pending()
         self.close()
 
+    def _close_lingering(self) -> None:
+        """Like close(), for a client that goes on sending because it does not expect that."""
+        was_lingering, self.lingers = self.lingers, True
+        self.close()
+        if not was_lingering:
+            drain(self._clients.host.world, {self: self._clients.now_ms() + LINGER_MS})
+
     def abort(self) -> None:
         """Closes the connection immediately."""
         if self._link is not None:
@@ -305,6 +314,7 @@ class ClientConnection(WaitingConnection):
         due_ms = 0 if self._router is None else self._router.flush(self._requests.is_empty())
         if due_ms < 0:
             self._drop_pending()
+            self._close_lingering()
         elif due_ms:
             self._wake_at(due_ms)
         self._is_running = False
@@ -475,6 +485,9 @@ class ClientConnection(WaitingConnection):
                 need, reply = self._after_disk_error(need, reply)
             if need is not None:
                 clients.waiting.add(self)
+        if type(reply) is ErrorReply and is_uncertain(reply) and clients.rules.ends_connection(session, argv):
+            self._close_lingering()
+            return
         size = replies.add(reply, session.protocol, need)
         if clients.server.slot_stats.is_enabled:
             clients.server.slot_stats.add(session.slot, 0, 0, size)
@@ -486,6 +499,8 @@ class ClientConnection(WaitingConnection):
         """No fsync is coming that would end the reply's wait."""
         if (error := self._clients.rules.outcome(need, 0)) is None:
             return need, reply
+        if error:
+            self._clients.rules.count_replaced(error, 1)
         return None, ErrorReply(error[1:-2]) if error else reply
 
     def _check_reply(self, total_bytes: int, size_bytes: int) -> None:
@@ -520,6 +535,8 @@ class ClientConnection(WaitingConnection):
             clients.waiting.forget(self)
         if replies.ready.out is not None or self._state == _CLOSING:
             self._send_late()
+        if replies.has_ended:
+            self._close_lingering()
         if was_full:
             clients.continue_soon(self)
 

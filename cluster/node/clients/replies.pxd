@@ -16,6 +16,7 @@ cdef Py_ssize_t _CHUNK_OVERHEAD_BYTES
 cdef class Chunk:
     cdef Requirement requirement
     cdef Py_ssize_t count
+    cdef bint is_withheld
     cdef readonly bytearray out
     cdef readonly References references
 
@@ -26,11 +27,12 @@ cdef class Chunk:
 cdef class ReplyQueue:
     cdef RequestRouter _router
     cdef readonly Chunk ready
-    cdef Chunk _spare
+    cdef Chunk _spare, _last_write
     cdef readonly list pending
     cdef readonly Py_ssize_t held_bytes, held_reference_bytes, batch_bytes
     cdef int last_type
     cdef bint has_large_message
+    cdef readonly bint has_ended
 
     cpdef bytearray buffer(self)
     @cython.locals(
@@ -41,7 +43,7 @@ cdef class ReplyQueue:
     cdef bint _may_overtake(self, object reply) except -1
     @cython.locals(chunk=Chunk)
     cdef Chunk _last_chunk(self, Requirement requirement)
-    cdef _replace(self, Chunk chunk, bytes error)
+    cdef _replace(self, Chunk chunk, bytes error, ReplyRules rules)
     @cython.locals(count=Py_ssize_t, chunk=Chunk, error=bytes)
     cpdef advance(self, ReplyRules rules, long long now_ms)
     @cython.locals(ready=Chunk)

@@ -7,6 +7,7 @@ from typing import Final
 from starling.cluster.engine.reply_rules import ReplyRules
 from starling.cluster.engine.requirement import Requirement
 from starling.cluster.node.clients.router import RequestRouter
+from starling.cluster.spec.uncertain import Uncertain, is_uncertain
 from starling.protocol.resp.builder import ReplyBuilder
 from starling.protocol.resp.large_bulks import References
 from starling.protocol.resp.primitives import new_buffer
@@ -16,6 +17,8 @@ from starling.protocol.reused_lists import drop_all, drop_first
 
 _CHUNK_OVERHEAD_BYTES: Final = 448
 """The approximate memory of a pending chunk beyond its bytes. It is nearly all that a held +OK takes."""
+_BEFORE_WRITE: Final = b"-%b\r\n" % Uncertain.BEFORE_WRITE.error()
+"""go-redis and Sidekiq resend a whole pipeline if its first error has one of Redis's codes."""
 
 
 class Chunk:
@@ -26,6 +29,8 @@ class Chunk:
         self.count = 0
         self.out: bytearray | None = None
         self.references = References()
+        self.is_withheld = False
+        """Whether the connection must close here, because the outcome of the first request is unknown."""
 
     def size_bytes(self) -> int:
         return 0 if self.out is None else len(self.out) + self.references.size_bytes
@@ -42,6 +47,8 @@ class ReplyQueue:
         self.ready = Chunk()
         self._spare: Chunk | None = None
         """An empty chunk, since a client that has waited for acks is likely to wait again."""
+        self._last_write: Chunk | None = None
+        """The last pending chunk that acknowledges a write."""
         self.pending: list[Chunk | None] = []
         self.held_bytes = self.held_reference_bytes = 0
         """The memory of the pending chunks, and the part of it that may be stored values."""
@@ -50,6 +57,8 @@ class ReplyQueue:
         self.last_type = 0
         """The first byte of the last reply."""
         self.has_large_message = False
+        self.has_ended = False
+        """Whether a withheld chunk was due. The client would take any later reply for the withheld one."""
 
     def buffer(self) -> bytearray:
         if self.ready.out is None:
@@ -58,6 +67,8 @@ class ReplyQueue:
 
     def add(self, reply: Reply, protocol: int, requirement: Requirement | None) -> int:
         """Encodes a reply or a push message, and returns its size."""
+        if self.has_ended:
+            return 0
         is_ready = requirement is None and (not self.pending or self._may_overtake(reply))
         chunk = self.ready if is_ready else self._last_chunk(requirement)
         out, references = chunk.out, chunk.references
@@ -91,10 +102,18 @@ class ReplyQueue:
             chunk.requirement, chunk.count, self._spare = requirement, 0, None
             self.pending.append(chunk)
             self.held_bytes += _CHUNK_OVERHEAD_BYTES
+            if requirement is not None and requirement.writes:
+                self._last_write = chunk
         chunk.count += 1
         return chunk
 
-    def _replace(self, chunk: Chunk, error: bytes) -> None:
+    def _replace(self, chunk: Chunk, error: bytes, rules: ReplyRules) -> None:
+        if self._last_write is not None and not is_uncertain(error[1:]):
+            error = _BEFORE_WRITE
+        elif chunk is self._last_write:
+            self._last_write = None
+        rules.count_replaced(error, chunk.count)
+        chunk.is_withheld = chunk.requirement is not None and chunk.requirement.ends_connection
         self.held_bytes += len(error) * chunk.count - chunk.size_bytes()
         self.held_reference_bytes -= chunk.references.size_bytes
         chunk.requirement, chunk.out, chunk.references = None, bytearray(error * chunk.count), References()
@@ -111,7 +130,13 @@ class ReplyQueue:
                 if error is None:
                     break
                 if error:
-                    self._replace(chunk, error)
+                    self._replace(chunk, error, rules)
+                if chunk.is_withheld:
+                    self.has_ended = True
+                    self.drop_pending()
+                    return
+                if chunk is self._last_write:
+                    self._last_write = None
                 self._append(chunk)
                 self.held_bytes -= _CHUNK_OVERHEAD_BYTES + chunk.size_bytes()
                 self.held_reference_bytes -= chunk.references.size_bytes
@@ -136,7 +161,7 @@ class ReplyQueue:
             if chunk is not None and need is not None and need.deadline_ms <= overdue_ms:
                 error = rules.outcome(need, overdue_ms)
                 if error != b"":
-                    self._replace(chunk, error or need.timeout_error())
+                    self._replace(chunk, error or need.timeout_error(), rules)
 
     def drop_pending(self) -> None:
         drop_all(self.pending)

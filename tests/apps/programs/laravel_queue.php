@@ -1,6 +1,6 @@
 <?php
 // Usage: laravel_queue.php HOST PORT QUEUE. Reads one action per line, and prints one line for each:
-//   push NAME, later NAME: "queued", or the message of the exception
+//   push NAME, later NAME, bulk NAME: "queued", or the message of the exception
 //   cache NAME: "cached", once the cache has the name as a key and its value
 //   cached NAME: the value in the cache
 //   flush: flushes the cache, which is in database 1 by default
@@ -49,6 +49,9 @@ while ($line = fgets(STDIN)) {
             echo $cache->put($job, $job, 3600) ? "cached\n" : "failed\n";
         } elseif ($action === 'cached') {
             echo $cache->get($job), "\n";
+        } elseif ($action === 'bulk') {
+            $queue->bulk(['Record'], $job);
+            echo "queued\n";
         } else {
             $action === 'push' ? $queue->push('Record', $job) : $queue->later(0, 'Record', $job);
             echo "queued\n";

@@ -180,7 +180,7 @@ def test_a_partitioned_primary_acknowledges_nothing():
     client.send("RPUSH", KEY, "lost")
     take_over(shard, shard.replica)
     shard.until(lambda: client.replies, TIMEOUT_MS)
-    assert is_error(client.replies[0], b"NOREPLICAS")
+    assert is_error(client.replies[0], b"UNCERTAIN")
     shard.write()
     shard.network.heal()
     shard.until(lambda: not owns_slots(shard.primary), 5 * TIMEOUT_MS)

@@ -71,7 +71,7 @@ def test_a_collection_that_gets_no_element_is_not_created(pair, monkeypatch, req
     ],
 )
 @pytest.mark.parametrize(
-    ("error", "reply"), [(MemoryError, b"UNCERTAIN out of memory"), (KeyError, b"ERR internal")]
+    ("error", "reply"), [(MemoryError, b"UNCERTAIN out of memory"), (KeyError, b"UNCERTAIN internal")]
 )
 def test_the_replica_gets_the_part_of_a_write_that_was_done(
     pair, monkeypatch, request_text, owner, method, error, reply

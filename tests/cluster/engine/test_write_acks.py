@@ -43,14 +43,14 @@ def test_a_reply_waits_for_the_replica_without_blocking_other_clients() -> None:
     assert other.take(30) == b":1\r\n"
 
 
-def test_an_unacknowledged_write_times_out_with_noreplicas() -> None:
+def test_an_unacknowledged_write_times_out_as_uncertain() -> None:
     cluster, (first, replica) = formed()
     writer, reader = Raw(cluster, first), Raw(cluster, first)
     replica.world.pause()
     assert writer.send("SET b 2", "PING", wait_ms=TIMEOUT_MS - 50) == b""
     assert reader.send("GET b") == b""
     replies = writer.take(200)
-    assert replies.startswith(b"-NOREPLICAS Not enough replicas have acknowledged the write in time.")
+    assert replies.startswith(b"-UNCERTAIN Not enough replicas have acknowledged the write in time.")
     assert replies.endswith(b"+PONG\r\n")
     assert reader.take(TIMEOUT_MS).startswith(b"-NOREPLICAS What this node holds could not be confirmed")
     assert writer.send("SET b 3") == b"-NOREPLICAS Not enough good replicas to write.\r\n"

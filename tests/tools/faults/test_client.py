@@ -50,7 +50,7 @@ def test_a_refused_write_is_neither_recorded_nor_executed(code, cause, remedy):
     assert cluster.held_by(cluster.primary) == []
 
 
-@pytest.mark.parametrize(("timeout_ms", "text"), [("100", "NOREPLICAS"), ("5000", "does not answer")])
+@pytest.mark.parametrize(("timeout_ms", "text"), [("100", "UNCERTAIN"), ("5000", "does not answer")])
 def test_an_unconfirmed_write_is_recorded_without_an_outcome(timeout_ms, text):
     cluster = Shard(cluster_write_acks="1", cluster_write_acks_timeout_ms=timeout_ms)
     cluster.replica.world.pause()

@@ -30,8 +30,9 @@ _COMMANDS = {
 _OPTIONS = {Kind.ACQUIRE: ("NX",), Kind.READ_LIST: ("0", "-1")}
 _RETRIED = ("MOVED", "ASK", "TRYAGAIN")
 _REFUSALS = (*_RETRIED, "CLUSTERDOWN", "LOADING", "MASTERDOWN", "MISCONF", "NOREPLICAS", "BUSY")
-"""Errors of the checks that precede a command. One that replaces a reply instead says so."""
+"""Errors of the checks that precede a command."""
 _UNCERTAIN = ("may have been applied", "may still take effect")
+"""Release 2.0 has these texts behind the same codes."""
 
 
 class NotSentError(UnreachableError):

@@ -103,6 +103,6 @@ def _send(
         reason = f"cannot send the key {quote_key(key)} to {target.title}: {reply}"
         if not is_transient(reply):
             raise AdminError(reason)
-        return {"IOERR": f"{reason}. {advice}", "NOREPLICAS": reason}.get(reply.code, "")
+        return {"IOERR": f"{reason}. {advice}", "NOREPLICAS": reason, "UNCERTAIN": reason}.get(reply.code, "")
 
     wait_until("a trial MIGRATE", refusal, PATIENCE_S)

@@ -22,6 +22,7 @@ _ADVICE = {
     "ERR unknown command": "The command may be disabled by rename-command",
     "max number of clients": "Raise maxclients",
     "NOREPLICAS": "The primary needs more replicas for min-replicas-to-write or cluster-write-acks",
+    "Not enough replicas have": "The primary needs more replicas for cluster-write-acks",
     "invalid bulk length": "Raise proto-max-bulk-len",
     "cannot be imported": "If the source has that name from rename-command, give it to the target too",
 }

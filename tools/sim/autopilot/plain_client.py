@@ -27,7 +27,8 @@ _IMPATIENT_S = 1.0
 _POLL_S = 0.05
 _HALF_CLOSED_SHARE = 0.15
 _OUTAGE_ERROR = re.compile(
-    r"(EXECABORT .* because of: )?((UNCERTAIN )?(MASTERDOWN|NOREPLICAS|MISCONF|BUSY)|UNCERTAIN .* lost) "
+    r"(EXECABORT .* because of: )?(MASTERDOWN|NOREPLICAS|MISCONF|BUSY) "
+    r"|UNCERTAIN .*( lost|may have been applied on other slots)"
     r"|(ABORTED|UNCERTAIN) Script attempted .* while the cluster is down "
 )
 _INVISIBLE = frozenset(("scale", *VARIATIONS)) - {"mixed-settings"}

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection
 
 from starling.tools.sim.history.clients import HistoryClient, keys_of
@@ -26,7 +27,7 @@ class Service:
         self._written_ms = dict.fromkeys(self.shards, 0)
         """When the last acknowledged write was sent."""
         self.refusal = ""
-        """The last NOREPLICAS error."""
+        """The last error about missing replicas."""
         self._is_over = False
         for slot in self.shards:
             state.spawn(self._write, slot)
@@ -37,7 +38,7 @@ class Service:
             sent_ms = self._state.now_ms
             if self._clients[slot].write(process, keys_of(slot)[2]):
                 self._written_ms[slot] = sent_ms
-            elif "NOREPLICAS" in self._clients[slot].error:
+            elif re.search("NOREPLICAS|UNCERTAIN Not enough replicas", self._clients[slot].error):
                 self.refusal = self._clients[slot].error
             process.sleep(rng.uniform(0, 0.2))
 

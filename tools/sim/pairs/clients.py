@@ -33,8 +33,7 @@ _ENDLESS_MS = 10**9
 
 
 def _is_refused(reply: object) -> bool:
-    is_error = isinstance(reply, ServerError) and reply.code in ("NOREPLICAS", "CLUSTERDOWN")
-    return is_error and "may have been applied" not in str(reply)
+    return isinstance(reply, ServerError) and reply.code in ("NOREPLICAS", "CLUSTERDOWN")
 
 
 class ShardClients:

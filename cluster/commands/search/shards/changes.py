@@ -14,13 +14,14 @@ from starling.cluster.commands.search.slices import Calls
 from starling.cluster.server.context import Context
 from starling.cluster.server.index_definitions import is_first_shard, new_change_id, stamp_change
 from starling.cluster.session.session import Kind
-from starling.cluster.spec.errors import UNCERTAIN, CommandError
+from starling.cluster.session.waiters import Waiter
+from starling.cluster.spec.errors import CommandError
+from starling.cluster.spec.uncertain import Uncertain, invites_resend
 from starling.protocol.resp.types import OK, Reply
 from starling.protocol.search_definitions import Definitions
 
 _FIRST_SLOT: Final = 1 << 0
 _CHECK, _DELETE, _APPLY = b"check", b"delete", b"apply"
-_UNCERTAIN: Final = UNCERTAIN + b"The change may still take effect: "
 
 
 def change_everywhere(ctx: Context, apply: Callable[[], Reply], *, deletes: bool = False) -> Reply:
@@ -35,7 +36,10 @@ def change_everywhere(ctx: Context, apply: Callable[[], Reply], *, deletes: bool
     share = share_of(ctx)
     if share is None:
         change_id = new_change_id(server)
-        return fan_out(ctx, partial(_change, change_id, deletes), 0 if deletes else None)
+        reply = fan_out(ctx, partial(_change, change_id, deletes), 0 if deletes else None)
+        if isinstance(waiter := ctx.session.waiting, Waiter):
+            waiter.timeout_reply = partial(Uncertain.UNCONFIRMED_CHANGE.error, b"The client was unblocked")
+        return reply
     if not share.slots or (share.question.task and share.definitions.version < share.question.version):
         return share.reply()
     try:
@@ -65,8 +69,8 @@ def _change(change_id: bytes, deletes: bool, shards: FanOut) -> Calls[Reply]:
                 return OK
             is_made = False
     except CommandError as error:
-        if is_made or (has_begun and error.reply.startswith(b"MASTERDOWN")):
-            raise CommandError(_UNCERTAIN + error.reply) from None
+        if is_made or (has_begun and invites_resend(error.reply)):
+            raise CommandError(Uncertain.UNCONFIRMED_CHANGE.error(error.reply)) from None
         raise
 
 

@@ -18,6 +18,7 @@ from starling.cluster.server.context import Context
 from starling.cluster.server.index_definitions import OFFER
 from starling.cluster.server.node_calls import BRIEF_WAIT_MS, LASTING_OBSTACLES, NodeCall, NodeCalls
 from starling.cluster.spec.errors import CommandError
+from starling.cluster.spec.uncertain import Uncertain
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.slotset import ALL_SLOTS, without
 from starling.protocol.resp.reader import ReplyReader
@@ -29,6 +30,8 @@ if TYPE_CHECKING:
     from starling.cluster.search.steps import Steps
 
 _TEMPORARY: Final = (b"TRYAGAIN ", b"NOREPLICAS ", b"UNBLOCKED ", b"BUSY ")
+_REPEATABLE: Final = (Uncertain.NOT_ACKNOWLEDGED, Uncertain.DELETION)
+"""A shard recognizes a change that it has made, so it can be asked again."""
 _NOT_SERVED: Final = b"CLUSTERDOWN they have no serving owner, or a move is half open. See `starling status`"
 _GRACE_MS: Final = 250
 """Lets a shard report its own timeout, before it counts as silent."""
@@ -70,6 +73,10 @@ class Coverage:
         if self.error:
             raise CommandError(self.error)
         return self.parts
+
+
+def _is_temporary(error: bytes) -> bool:
+    return error.startswith(_TEMPORARY) or any(each.matches(error) for each in _REPEATABLE)
 
 
 def fan_out(
@@ -233,7 +240,7 @@ class FanOut:
             if items is None:
                 continue
             answer = Answer(*items[: len(Answer._fields)])
-            if answer.error.startswith(_TEMPORARY):
+            if _is_temporary(answer.error):
                 self._obstacles[call.node_id] = answer.error
             elif slots := questions[call.node_id].slots ^ decode_slots(answer.declined):
                 definitions = known if answer.definitions is None else Definitions.decode(answer.definitions)
@@ -252,7 +259,7 @@ class FanOut:
             replies += reader.replies()
         call.reply = ()
         if replies and type(error := replies[0]) is ErrorReply:
-            if not error.startswith(_TEMPORARY):
+            if not _is_temporary(error):
                 raise CommandError(error)
             call.obstacle = error
         if call.obstacle:

@@ -27,7 +27,6 @@ from typing import Final, Protocol
 import hiredis
 
 from starling.cluster.engine.engine import Engine
-from starling.cluster.engine.requirement import WRITE_NOT_STORED
 from starling.cluster.node.runtime.errors import run_guarded
 from starling.cluster.node.world import Link, Timer, World
 from starling.cluster.replication.replication import Replication
@@ -38,6 +37,7 @@ from starling.cluster.server.server import Server
 from starling.cluster.session.session import Session
 from starling.cluster.session.waits import Wait, WaitReason
 from starling.cluster.spec.options import ServerOptions
+from starling.cluster.spec.uncertain import Uncertain, invites_resend, is_uncertain
 from starling.cluster.store import dump
 from starling.protocol.archiving import MOVED_DEL
 from starling.protocol.keyslot import key_slot
@@ -52,10 +52,12 @@ SYNC_WAIT_MS = 1
 PAUSED_RETRY_MS = 10
 FAILOVER_WAIT_MS = 1000
 """How long a MIGRATE with a silent target may hold up a CLUSTER FAILOVER."""
-UNCONFIRMED = ("NOREPLICAS Not enough replicas have", "NOREPLICAS What", WRITE_NOT_STORED)
-"""The error prefixes with which a MIGRATE target reports that it executed RESTORE, but that its replicas did
-not confirm it in time, or that its disk did not take it.
-"""
+_UNCERTAIN_IN_2_0: Final = (
+    b"NOREPLICAS Not enough replicas have",
+    b"NOREPLICAS What",
+    b"MISCONF The write",
+)
+"""What a target of release 2.0 answers instead of UNCERTAIN."""
 REFUSED = "Connection refused"
 _NOTHING: Final = object()
 
@@ -325,12 +327,12 @@ class Transfer:
             return
         key = self._awaited.pop()
         if isinstance(reply, hiredis.ReplyError):
-            if self._error is None:
-                text = str(reply).encode("utf-8", "surrogateescape")
-                self._error = ErrorReply(b"ERR Target instance replied with error: " + text)
+            text = str(reply).encode("utf-8", "surrogateescape")
+            self._error = self._error or ErrorReply(b"ERR Target instance replied with error: " + text)
             # After a failed AUTH or SELECT, the keys may have been restored in the wrong database.
             self._setup_failed = self._setup_failed or key is None
-            if key is not None and str(reply).startswith(UNCONFIRMED):
+            if key is not None and (is_uncertain(text) or text.startswith(_UNCERTAIN_IN_2_0)):
+                self._error = Uncertain.KEYS_MIGRATED.error(text)
                 self._unclear.append(key)
         elif key is not None:
             (self._unclear if self._setup_failed else self._moved).append(key)
@@ -434,11 +436,13 @@ class Transfer:
         Nothing is deleted if COPY was given or this node has been demoted to a replica.
         """
         reply = OK if self._error is None else self._error
+        if self._error is not None and self._moved and invites_resend(self._error):
+            reply = Uncertain.KEYS_MIGRATED.error(self._error)
         if self._request.copy:
             return reply
         replication, database = self._host.replication, self._database
         if replication.primary is not None or self._was_demoted:
-            return ErrorReply(b"READONLY You can't write against a read only replica.")
+            return Uncertain.KEYS_MIGRATED.error(b"This node has become a replica")
         server = self._host.server
         # Clear the in-doubt state before the DEL: a replica that received only the DEL would treat the
         # target's key as a stale copy.

@@ -12,8 +12,9 @@ from starling.cluster.node.migration.durability import REPLICA_WAIT_MS, ReplicaD
 from starling.cluster.node.world import World
 from starling.cluster.server.server import Server
 from starling.cluster.session.session import Session
+from starling.cluster.spec.uncertain import Uncertain
 from starling.protocol.gossip import slotset
-from starling.protocol.resp.types import LATER, OK, ErrorReply, Reply
+from starling.protocol.resp.types import LATER, OK, Reply
 
 CONFIRMATION_WAIT_MS = 2000
 """With cluster-write-acks (synchronous replication), CLUSTER SETSLOT waits at least this long for other nodes
@@ -27,10 +28,7 @@ The record may still be needed, because `redis-cli --cluster fix` assigns the sl
 migrates the remaining keys afterwards.
 """
 
-UNCONFIRMED = ErrorReply(
-    b"NOREPLICAS The slot's new state was not confirmed by the replicas and the other primaries in time. "
-    b"It may still take effect."
-)
+UNCONFIRMED = Uncertain.SLOT_STATE.error()
 
 
 class OpenSlots:
@@ -168,7 +166,7 @@ class OpenSlots:
         """Returns the reply to a CLUSTER SETSLOT that is waiting for replicas to acknowledge it, or None if
         it must keep waiting.
 
-        The wait also ends on a timeout, or if this node becomes a replica. The reply is then NOREPLICAS if
+        The wait also ends on a timeout, or if this node becomes a replica. The reply is then UNCERTAIN if
         cluster-write-acks is on or the command had a TIMEOUT, and OK otherwise.
         """
         if not self._core.me.is_replica:

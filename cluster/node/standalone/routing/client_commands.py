@@ -19,7 +19,8 @@ from starling.cluster.node.standalone.routing.request import (
 from starling.cluster.node.standalone.routing.survey import Survey
 from starling.cluster.node.world import REFUSED
 from starling.cluster.session.session import Session
-from starling.cluster.spec.errors import UNCERTAIN, CommandError
+from starling.cluster.spec.errors import CommandError
+from starling.cluster.spec.uncertain import Uncertain
 from starling.protocol.resp.types import OK, Verbatim
 
 _NO_USER: Final = b"ERR No such user"
@@ -78,5 +79,7 @@ def _failure(parts: list[Request], count: int) -> Pieces | None:
     """Returns an error if a matching client may remain, since the command serves to revoke access."""
     for error in [decode(part.reply) for part in parts if is_error(part.reply)]:
         if not (error.startswith(_NO_USER) or error.endswith(REFUSED.encode())):
-            return [b"-%bKilled %d clients, but a node may have more: %b\r\n" % (UNCERTAIN, count, error)]
+            return to_pieces(
+                Uncertain.CLIENTS_KILLED.error(b"%d clients, but a node may have more: %b" % (count, error))
+            )
     return None

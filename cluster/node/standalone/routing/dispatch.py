@@ -20,6 +20,7 @@ from starling.cluster.node.standalone.routing.tunnels import Tunnels
 from starling.cluster.node.standalone.routing.waits import Waits
 from starling.cluster.session.session import NO_KEYS, SEVERAL_SLOTS, Session
 from starling.cluster.session.waits import Wait, WaitReason
+from starling.cluster.spec.uncertain import ends_connection
 from starling.protocol.resp.types import ErrorReply
 
 FOR_SHARD: Final = Wait(WaitReason.SHARD)
@@ -59,6 +60,7 @@ class Dispatcher:
         if request is None:
             return False
         request.is_silent = session.skips or not session.replies_on
+        request.ends_connection = ends_connection(entry.name, argv)
         request.size_bytes = session.queued_bytes
         self._pipeline.add(request)
         is_ordinary = argv[0] in self._ordinary and session.slot != NO_KEYS

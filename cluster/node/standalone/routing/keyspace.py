@@ -15,6 +15,7 @@ from starling.cluster.node.standalone.routing.request import (
     first_error,
     for_node,
     is_error,
+    may_have_applied,
     reply_in_part,
     to_integer,
     to_pieces,
@@ -88,7 +89,8 @@ def _flush(tunnels: Tunnels, argv: list[bytes]) -> Procedure:
             if not is_error(part.reply):
                 left = slotset.without(left, slots)
         if error := first_error([part.reply for part in parts if not part.was_refused]):
-            return error if left == slotset.ALL_SLOTS else reply_in_part(error)
+            has_begun = left != slotset.ALL_SLOTS or any(may_have_applied(part.reply) for part in parts)
+            return reply_in_part(error) if has_begun else error
         if not left:
             return parts[0].reply
         yield []

@@ -10,15 +10,13 @@ from starling.cluster.engine.routed import CONTROL
 from starling.cluster.node.standalone.routing.request import Options, Request, is_error
 from starling.cluster.node.standalone.tunnel import Stream
 from starling.cluster.node.world import Link
-from starling.cluster.spec.errors import UNCERTAIN
+from starling.cluster.spec.uncertain import Uncertain
 from starling.protocol.resp.large_bulks import References
 from starling.protocol.resp.primitives import new_buffer
 from starling.protocol.resp.reply_scanner import ReplyScanner
 from starling.protocol.resp.writer import encode
 
-LOST: Final = (
-    UNCERTAIN + b"The connection to the key's node was lost during the request. It may have been applied."
-)
+LOST: Final = Uncertain.NODE_LOST.error()
 _SCRIPTS_MAX: Final = 100
 _UNCONFIRMED: Final = (0, 0, 0)
 
@@ -35,7 +33,9 @@ class Replies:
         self.begun: Request | None = None
         """The request of whose reply the client has been sent a part."""
         self.is_truncated = False
-        """Whether the rest of that reply is lost, or a node has dropped a blocked request after cancel()."""
+        """Whether the connection must close: the rest of that reply is lost, a node has dropped a blocked
+        request after cancel(), or the outcome of a request with `ends_connection` is unknown.
+        """
         self.paused: dict[NodeStream, bool] = {}
         """The streams that CLIENT PAUSE has held, and whether each was asked to cancel its request."""
 

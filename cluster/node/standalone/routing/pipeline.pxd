@@ -32,7 +32,7 @@ cdef class Pipeline:
     cdef _send(self, Request request, list owner_ids)
     @cython.locals(part=Request)
     cdef _step(self, Request request)
-    @cython.locals(request=Request)
+    @cython.locals(request=Request, is_new_error=cython.bint)
     cdef bint take_reply(self, bytearray out) except -1
     @cython.locals(taken=Py_ssize_t, piece=bytes)
     cdef bint _take(self, Request request, bytearray out) except -1

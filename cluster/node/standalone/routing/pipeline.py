@@ -13,7 +13,7 @@ from typing import Final
 from starling.cluster.engine.routed import session_fields
 from starling.cluster.node.clients.stalls import StallCheck
 from starling.cluster.node.standalone.routing.node_stream import LOST, NodeStream, Replies
-from starling.cluster.node.standalone.routing.request import Request, in_part, is_error
+from starling.cluster.node.standalone.routing.request import Request, is_error
 from starling.cluster.node.standalone.routing.splitting import split_returned
 from starling.cluster.node.standalone.routing.tunnels import OPENING, Tunnels
 from starling.cluster.node.standalone.tunnel import WINDOW_BYTES
@@ -21,7 +21,7 @@ from starling.cluster.node.world import Link
 from starling.cluster.server.node_calls import BRIEF_WAIT_MS, LASTING_OBSTACLES
 from starling.cluster.server.selection import ONLY_DATABASE_0
 from starling.cluster.session.session import Session
-from starling.cluster.spec.errors import UNCERTAIN
+from starling.cluster.spec.uncertain import Uncertain, is_uncertain
 from starling.protocol.resp.primitives import add_bytes, command_bytes
 
 REQUESTS_MAX: Final = 128
@@ -34,8 +34,10 @@ _IMMEDIATE_RETRIES: Final = 2
 _RETRY_MAX_MS: Final = 500
 _POLL_MS: Final = 50
 _GIVEN_UP: Final = b"MASTERDOWN No primary had taken the request when the connection began to close"
-_ENDING: Final = (_GIVEN_UP, UNCERTAIN + _GIVEN_UP, LOST)
+_ENDING: Final = (_GIVEN_UP, Uncertain.IN_PART.error(_GIVEN_UP), LOST)
 """The errors that end the connection of a client that has given up."""
+_OWN_ERRORS: Final = (Uncertain.NODE_LOST, Uncertain.IN_PART, Uncertain.CLIENTS_KILLED)
+"""The entry node counts these for INFO errorstats. The others were counted where they arose."""
 
 
 def _nothing() -> None:
@@ -226,10 +228,9 @@ class Pipeline:
         # Only a long reply is passed on before its end, because it can then no longer become an error.
         if not request.is_done and request.reply_bytes < _BUFFERED_BYTES_MAX:
             return False
-        if not request.is_done and request is not self.replies.begun and is_error(request.reply):
-            return False  # Only its end shows whether the request must be resent.
-        if not self.may_resend and request.reply and request.reply[0].startswith(_ENDING, 1):
-            self._session.close_after_reply = True
+        is_new_error = request is not self.replies.begun and request.reply and is_error(request.reply)
+        if is_new_error and not self._passes_on_error(request):
+            return False
         if not self._take(request, out):
             return False
         self._pending.pop(0)
@@ -237,6 +238,19 @@ class Pipeline:
         self._request_bytes -= request.size_bytes
         if not self.count:
             self.begin()
+        return True
+
+    def _passes_on_error(self, request: Request) -> bool:
+        if not request.is_done:
+            return False  # Only its end shows whether the request must be resent.
+        error = b"".join(request.reply)[1:-2]
+        if not self.may_resend and error.startswith(_ENDING):
+            self._session.close_after_reply = True
+        if [each for each in _OWN_ERRORS if each.matches(error)]:
+            self._tunnels.server.statistics.count_error(error)
+        if request.ends_connection and is_uncertain(error):
+            self._session.close_after_reply = self.replies.is_truncated = True
+            return False
         return True
 
     def cancel_if_blocked(self) -> None:
@@ -394,7 +408,7 @@ class Pipeline:
 
     def _fail(self, request: Request, error: bytes) -> None:
         is_partial = request.procedure is not None and request.writes
-        self.replies.fail(request, in_part(error) if is_partial else error)
+        self.replies.fail(request, Uncertain.IN_PART.error(error) if is_partial else error)
 
     # Flow control
 

@@ -14,7 +14,7 @@ cdef class Request:
     cdef public str node_id
     cdef public bytes queue_error, obstacle
     cdef public int slot
-    cdef public bint writes, is_silent, is_asking, is_sent, is_done, was_refused
+    cdef public bint writes, is_silent, ends_connection, is_asking, is_sent, is_done, was_refused
     cdef public long long size_bytes, reply_bytes, queue_replies, retries, waiting_since_ms, retried_ms
 
     cpdef bint blocks(self) except -1

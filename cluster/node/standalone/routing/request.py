@@ -6,7 +6,7 @@ from collections.abc import Callable, Generator
 from typing import Any
 
 from starling.cluster.session.session import NO_KEYS
-from starling.cluster.spec.errors import UNCERTAIN
+from starling.cluster.spec.uncertain import Uncertain, is_uncertain
 from starling.protocol.resp.reader import ReplyReader
 from starling.protocol.resp.types import Reply
 from starling.protocol.resp.writer import encoded
@@ -20,15 +20,11 @@ have their replies, and returns the command's reply. After a refusal, it can yie
 """
 
 
-def in_part(error: bytes) -> bytes:
+def reply_in_part(error: Pieces) -> Pieces:
     """Returns the error of a write of which one part has failed. That part's own error would mean that
     nothing has changed.
     """
-    return UNCERTAIN + error.removeprefix(UNCERTAIN) + b" (it may have been applied on other slots)"
-
-
-def reply_in_part(error: Pieces) -> Pieces:
-    return [b"-%b\r\n" % in_part(b"".join(error)[1:-2])]
+    return [b"-%b\r\n" % Uncertain.IN_PART.error(b"".join(error)[1:-2])]
 
 
 class Options:
@@ -62,6 +58,8 @@ class Request:
         self.size_bytes = 0
         self.is_silent = False
         """Whether CLIENT REPLY suppresses the reply."""
+        self.ends_connection = False
+        """Whether the connection closes if the outcome is unknown."""
 
         self.node_id = ""
         """The node that it was last sent to, or that a redirect has named."""
@@ -95,6 +93,11 @@ def for_node(node_id: str, argv: list[bytes], *, slots: int = 0, writes: bool = 
 def is_error(reply: Pieces) -> bool:
     first = reply[0]
     return first[0] == ord("-")
+
+
+def may_have_applied(reply: Pieces) -> bool:
+    """Returns whether a reply is an error that leaves the outcome unknown."""
+    return is_error(reply) and is_uncertain(b"".join(reply)[1:])
 
 
 def first_error(replies: list[Pieces]) -> Pieces | None:

@@ -19,6 +19,8 @@ from starling.cluster.node.standalone.routing.request import (
     Procedure,
     Request,
     is_error,
+    may_have_applied,
+    reply_in_part,
     to_array,
     to_pieces,
 )
@@ -27,6 +29,7 @@ from starling.cluster.node.standalone.routing.splitting import merge, split
 from starling.cluster.node.standalone.routing.survey import Survey
 from starling.cluster.server.selection import database_index, set_has_database
 from starling.cluster.session.session import NO_KEYS, SEVERAL_SLOTS, Session
+from starling.cluster.spec.uncertain import invites_resend
 from starling.protocol.resp.reply_scanner import split_array
 from starling.protocol.resp.types import NULL_ARRAY, OK
 
@@ -145,7 +148,10 @@ class Transactions:
         yield [request for slot, request in requests.items() if slot != NO_KEYS]
         if NO_KEYS in requests:  # PUBLISH must not overtake the writes that it announces.
             yield [requests[NO_KEYS]]
-        replies = {slot: _elements(request.reply, queues[slot]) for slot, request in requests.items()}
+        if unknown := [each.reply for each in requests.values() if may_have_applied(each.reply)]:
+            return unknown[0]
+        has_written = any(each.writes and not is_error(each.reply) for each in requests.values())
+        replies = {slot: _elements(each.reply, queues[slot], has_written) for slot, each in requests.items()}
         return to_array(
             [
                 merge(entry, command, list(parts.values()), [next(replies[slot]) for slot in parts])
@@ -156,7 +162,9 @@ class Transactions:
         )
 
 
-def _elements(reply: Pieces, queue: Queue) -> Iterator[Pieces]:
-    """Yields the replies to the commands other than SELECT."""
+def _elements(reply: Pieces, queue: Queue, has_written: bool) -> Iterator[Pieces]:
+    """Yields the replies to the commands other than SELECT. `has_written` is about the whole transaction."""
+    if has_written and is_error(reply) and invites_resend(b"".join(reply)[1:]):
+        reply = reply_in_part(reply)
     elements = [reply] * len(queue) if is_error(reply) else split_array(reply)
     return (each for each, (entry, _) in zip(elements, queue, strict=True) if entry.name != "select")

@@ -88,5 +88,5 @@ def test_it_ends_with_the_contents_of_its_index(node, change):
 def test_a_role_change_leaves_the_definition(node):
     left = node.start()
     node.server.replication.primary = "127.0.0.1", 1
-    assert node.finish().startswith(b"-TRYAGAIN")
+    assert node.finish().startswith(b"-UNCERTAIN")
     assert len(node.server.databases[0]) == len(left) and not node.server.search.find(b"i").deletions

@@ -4,6 +4,7 @@ import pytest
 
 from starling.cluster.engine.requirement import READ_TIMEOUT_ERROR, WRITE_TIMEOUT_ERROR, Requirement
 from starling.cluster.node.clients.replies import ReplyQueue
+from starling.cluster.spec.uncertain import Uncertain
 from starling.protocol.resp.large_bulks import LARGE_BYTES
 from tests.cluster.node.single import SingleNode
 
@@ -65,9 +66,15 @@ def test_a_read_waits_for_a_lease_that_covers_it(take):
 
 
 def test_a_reply_past_its_deadline_becomes_an_error(take):
-    queue = queue_of(write(10), read(10), None, write(10, deadline_ms=200))
+    queue = queue_of(write(10), read(10), None, read(10, deadline_ms=200))
     assert take(queue, now_ms=100) == WRITE_TIMEOUT_ERROR + READ_TIMEOUT_ERROR + b":3\r\n"
-    assert take(queue, acknowledged=10, now_ms=100) == b":4\r\n"
+    assert take(queue, acknowledged=10, confirmed=10, now_ms=100) == b":4\r\n"
+
+
+def test_a_failed_read_invites_no_resend_of_a_pipeline_with_a_later_write(take):
+    queue = queue_of(read(10), write(10, deadline_ms=200))
+    assert take(queue, now_ms=100) == b"-%b\r\n" % Uncertain.BEFORE_WRITE.error()
+    assert take(queue, acknowledged=10, now_ms=100) == b":2\r\n"
 
 
 def test_a_reply_waits_for_the_disk_beyond_its_deadline(take):

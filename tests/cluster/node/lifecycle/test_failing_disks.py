@@ -16,7 +16,7 @@ FAULTS = ["full", "read-only", "fsync-errors"]
 def fail_write(cluster):
     """The write stays applied, and is stored later."""
     value = b"%d" % len(cluster.written)
-    assert is_error(cluster.primary.call("RPUSH", KEY, value), b"MISCONF The write could not be stored")
+    assert is_error(cluster.primary.call("RPUSH", KEY, value), b"UNCERTAIN The write could not be stored")
     cluster.written.append(value)
 
 
@@ -102,7 +102,7 @@ def test_a_write_times_out_if_no_voter_can_remove_the_failed_replica(fault):
     reply = cluster.primary.call("RPUSH", KEY, b"3")
     cluster.written.append(b"3")
     # On a full disk, nodes.conf has reserved space.
-    assert reply == 4 if fault == "full" else is_error(reply, b"NOREPLICAS")
+    assert reply == 4 if fault == "full" else is_error(reply, b"UNCERTAIN")
     assert_recovers(cluster)
 
 

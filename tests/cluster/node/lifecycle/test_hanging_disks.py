@@ -58,7 +58,7 @@ def test_a_primary_hands_over(fault, replicas):
     until_with_all_alive(cluster, lambda: cluster.owner() is not cluster.primary, TIMEOUT_MS + 700)
     cluster.written.append(b"3")
     await_writable(cluster, 500)
-    assert is_error(writer.reply(), b"NOREPLICAS")
+    assert is_error(writer.reply(), b"UNCERTAIN")
     assert is_error(reader.reply(), b"NOREPLICAS")
     run_with_all_alive(cluster, 2 * TIMEOUT_MS)
     assert health(cluster.primary) == "disk-stalled"
@@ -77,7 +77,7 @@ def test_a_shard_serves_safe_reads_while_all_disks_hang(settings):
     assert not writer.replies
     set_fault(cluster.hosts, None)
     reply = writer.reply()
-    assert reply == 4 or is_error(reply, b"NOREPLICAS")
+    assert reply == 4 or is_error(reply, b"UNCERTAIN")
     cluster.written.append(b"3")
     await_writable(cluster, 5000)
     cluster.assert_nothing_lost()

@@ -3,7 +3,7 @@
 from tests.cluster.node.endpoints import Connection
 from tests.cluster.node.simulated import info_fields, is_error, power_off, standalone
 
-NOT_STORED = b"MISCONF The write could not be stored"
+NOT_STORED = b"UNCERTAIN The write could not be stored"
 
 
 class Node:

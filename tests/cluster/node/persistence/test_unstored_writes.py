@@ -39,7 +39,7 @@ def test_the_files_stay_valid_while_the_disk_fails(fault):
 def test_each_request_of_the_failing_batch_gets_its_own_reply():
     node = Node()
     node.host.disk.fault = "full"
-    requests = "GET old|SET a 1|SET b 1|ECHO x|GET a|SETNX a 2|MULTI|INCR n|EXEC|NOSUCH|ECHO y"
+    requests = "GET old|SET a 1|SET b 1|ECHO x|GET a|SETNX a 2|NOSUCH|ECHO y"
     expected = [
         b"1",
         NOT_STORED,
@@ -47,14 +47,19 @@ def test_each_request_of_the_failing_batch_gets_its_own_reply():
         b"x",
         UNSAFE,
         UNSAFE,
-        b"OK",
-        b"QUEUED",
-        NOT_STORED,
         b"ERR",
         b"y",
     ]
     replies = node.client.pipeline(*(each.split() for each in requests.split("|")))
     assert [reply[: len(start)] for reply, start in zip(replies, expected, strict=True)] == expected
+
+
+def test_an_unstored_transaction_closes_its_connection():
+    node = Node()
+    node.host.disk.fault = "full"
+    node.client.send_all(["GET", "old"], ["MULTI"], ["INCR", "n"], ["EXEC"], ["ECHO", "y"])
+    node.cluster.until(lambda: node.client.is_closed, 1000)
+    assert node.client.replies == [b"1", b"OK", b"QUEUED"]
 
 
 def test_large_replies_become_errors_too():
@@ -69,7 +74,7 @@ def test_large_replies_become_errors_too():
 
 @pytest.mark.parametrize(
     ("write", "blocked", "error"),
-    [("RPUSH q x", "BLPOP q 0", NOT_STORED), ("XADD q * f v", "XREAD BLOCK 0 STREAMS q $", b"MISCONF")],
+    [("RPUSH q x", "BLPOP q 0", None), ("XADD q * f v", "XREAD BLOCK 0 STREAMS q $", b"MISCONF")],
 )
 def test_a_blocked_client_is_not_shown_the_write(write, blocked, error):
     node = Node()
@@ -77,7 +82,8 @@ def test_a_blocked_client_is_not_shown_the_write(write, blocked, error):
     node.cluster.run(50)
     node.host.disk.fault = "full"
     assert is_error(node.client.call(*write.split()), NOT_STORED)
-    assert is_error(waiter.reply(), error)
+    reply = waiter.reply()
+    assert is_error(reply, error) if error else (reply, waiter.is_closed) == (None, True)
 
 
 @pytest.mark.parametrize(("key", "is_safe"), [("old", True), ("list", False)])

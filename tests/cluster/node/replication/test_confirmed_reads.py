@@ -11,7 +11,7 @@ from tests.cluster.node.standalone.clients import Client, unsharded
 pytestmark = pytest.mark.slow
 
 REFUSED = b"NOREPLICAS What this node holds"
-TIMED_OUT = b"NOREPLICAS Not enough replicas have"
+TIMED_OUT = b"UNCERTAIN Not enough replicas have"
 GET_X = "return redis.call('GET', 'x')"
 LIBRARY = f"#!lua name=lib\nredis.register_function('get_x', function() {GET_X} end)"
 READS = [

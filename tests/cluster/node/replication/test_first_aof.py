@@ -7,7 +7,7 @@ from starling.protocol.aof import position_line
 from starling.protocol.position import Position
 from tests.cluster.node.replication.shard import AOF, KEY, Shard
 from tests.cluster.node.replication.unsharded import Unsharded
-from tests.cluster.node.simulated import hold_children, is_error, power_off, start_all
+from tests.cluster.node.simulated import hold_children, power_off, start_all
 
 pytestmark = pytest.mark.slow
 
@@ -26,7 +26,7 @@ def resync_slowly(shard, replica):
 
 
 def is_refused(shard):
-    return is_error(shard.owner().call("SET", "{06S}refused", "1"), b"NOREPLICAS")
+    return shard.owner().call("SET", "{06S}refused", "1").startswith((b"NOREPLICAS", b"UNCERTAIN"))
 
 
 def cut_power(shard):

@@ -16,5 +16,5 @@ def test_a_replaced_primary_does_not_confirm_the_script(command):
     client.send("EVAL", f"local reply = redis.call({command}) {LOOP} return reply", "1", KEY)
     cluster.run(200)
     assert cluster.replica.call("CLUSTER", "FAILOVER", "FORCE") == b"OK"
-    assert "NOREPLICAS" in str(client.reply())
+    assert client.reply().startswith(b"UNCERTAIN" if "RPUSH" in command else b"NOREPLICAS")
     assert cluster.replica.call("LLEN", KEY) == 0

@@ -188,7 +188,7 @@ def test_a_read_never_sees_a_write_that_the_replicas_lack(write, database, key):
     cluster = InOtherDatabase(cluster_node_timeout="15000", cluster_write_acks="2")
     writer, reader = cluster.selecting(cluster.primary), cluster.selecting(cluster.primary, database)
     cluster.replica.world.pause()
-    assert writer.call(*write.split()).startswith(b"NOREPLICAS")
+    assert writer.call(*write.split()).startswith(b"UNCERTAIN")
     assert reader.call("EXISTS", key).startswith(b"NOREPLICAS")
     if write.startswith(("SET", "MOVE", "COPY")):
         assert reader.call("EXISTS", "other", "keys") == 0

@@ -185,7 +185,7 @@ def test_with_appendfsync_always_a_write_that_is_not_on_disk_is_never_acknowledg
     single = SingleNode(appendonly="yes", appendfsync="always")
     raw = single.connect()
     single.disk.errors.fail(error, [call])
-    assert raw.send(b"SET key value\r\n").startswith(b"-MISCONF The write could not be stored")
+    assert raw.send(b"SET key value\r\n").startswith(b"-UNCERTAIN The write could not be stored")
     assert single.world.alive
 
 

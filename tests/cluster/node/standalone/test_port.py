@@ -172,7 +172,7 @@ def test_a_change_of_primary_closes_old_connections_without_an_error_or_a_replay
     assert [client.replies for client in blocked] == [[]] * 3
     replies = [reply for client in writers for reply in client.replies]
     # A write that no replica acknowledges in time gets that error on any port.
-    assert [each for each in replies if not isinstance(each, int) and b"NOREPLICAS" not in each] == []
+    assert [each for each in replies if not isinstance(each, int) and b"UNCERTAIN" not in each] == []
     log = Client(cluster, cluster.replica).call("LRANGE", "log", 0, -1)
     assert len(set(log)) == len(log) >= sum(isinstance(each, int) for each in replies)
 

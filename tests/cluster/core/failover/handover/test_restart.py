@@ -288,7 +288,7 @@ def test_a_restarted_primary_does_not_yield_to_the_branch_of_a_primary_that_it_h
     for host in shard.replicas:  # The winner is to be cut off before it has an in-sync record.
         monkeypatch.setattr(host.node.core._components.in_sync, "_propose", lambda _members: None)
     shard.isolate(old)
-    assert old.call("RPUSH", KEY, "read").startswith(b"NOREPLICAS")
+    assert old.call("RPUSH", KEY, "read").startswith(b"UNCERTAIN")
     shard.until(lambda: shard.owner() is not old, 30_000)
     shard.run(100)
     shard.owner().node.replication.feed_control([b"PING"])

@@ -45,7 +45,7 @@ def mislead(shard):
 
 def test_an_ack_from_before_the_re_election_does_not_count():
     shard = hide_a_win()
-    assert is_error(mislead(shard), b"NOREPLICAS")
+    assert is_error(mislead(shard), b"UNCERTAIN")
     assert is_error(shard.held_by(shard.primary), b"NOREPLICAS")
     shard.restart(shard.primary)
     shard.network.heal()

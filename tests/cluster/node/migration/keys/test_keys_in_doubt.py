@@ -6,7 +6,11 @@ from __future__ import annotations
 
 import pytest
 
+from starling.cluster.engine import requirement
+from starling.cluster.node.migration.keys import migrate
 from starling.cluster.server.migration.restore_tokens import restore_token
+from starling.cluster.spec.uncertain import Uncertain
+from starling.protocol.gossip.capabilities import KNOWS_UNCERTAIN
 from starling.tools.sim.nodes.cluster import PORT
 from tests.cluster.node.migrating import KEY, OTHER, Migrating, is_primary
 from tests.cluster.node.migration.moving import Moving
@@ -37,11 +41,27 @@ def refused(acks=1):
     """Sets up a MIGRATE that fails because the target's replica does not acknowledge the stored key."""
     run = opened(acks)
     run.target_replica.world.pause()
-    assert b"NOREPLICAS" in run.migrate(KEY)
+    assert Uncertain.KEYS_MIGRATED.matches(run.migrate(KEY))
     assert Moving.stored(run.target) == 1
     run.target_replica.world.resume()
     run.settle()
     return run
+
+
+@pytest.mark.parametrize("old", ["source", "target"])
+def test_a_deleted_key_does_not_come_back_beside_release_2_0(old, monkeypatch):
+    run = opened(1)
+    if old == "source":  # It knows only its own release's errors.
+        run.target.node.core.peers[id_of(run.source)].capabilities &= ~KNOWS_UNCERTAIN
+        monkeypatch.setattr(migrate, "is_uncertain", lambda _error: False)
+    else:
+        error = b"-NOREPLICAS Not enough replicas have acknowledged the write in time.\r\n"
+        monkeypatch.setattr(requirement, "WRITE_TIMEOUT_ERROR", error)
+    run.target_replica.world.pause()
+    assert run.migrate(KEY).startswith(b"IOERR" if old == "source" else b"UNCERTAIN")
+    run.target_replica.world.resume()
+    run.settle()
+    assert [Moving.stored(run.target), run.call("DEL", KEY), run.call("GET", KEY)] == [1, 1, None]
 
 
 @pytest.mark.parametrize(("failed", "acks"), [(refused, 1), (timed_out, 0), (timed_out, 1)])

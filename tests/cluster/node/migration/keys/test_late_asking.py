@@ -63,7 +63,7 @@ def test_no_key_is_created_before_the_source_redirects_its_clients():
 def test_a_write_waits_until_the_sources_replica_has_deleted_the_key():
     run = moving_again()
     run.source_replica.world.pause()
-    assert run.migrate(KEY).startswith(b"NOREPLICAS")
+    assert run.migrate(KEY).startswith(b"UNCERTAIN")
     assert asking(run, ("SET", KEY, "late")).startswith(b"MOVED")
     run.source_replica.world.resume()
     assert asking(run, ("SET", KEY, "late")) == b"OK"

@@ -165,7 +165,7 @@ def test_a_node_that_is_demoted_meanwhile_deletes_nothing(single: SingleNode) ->
     mover.send(b"MIGRATE 10.0.0.66 6379 k 0 5000\r\n", 100)
     admin.send(b"REPLICAOF 10.0.0.77 6379\r\n")
     target.link.write(b"+OK\r\n")
-    assert mover.take().startswith(b"-READONLY")
+    assert mover.take().startswith(b"-UNCERTAIN")
     assert single.node.server.databases[0].peek(b"k") is not None
 
 

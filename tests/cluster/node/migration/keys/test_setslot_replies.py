@@ -164,7 +164,7 @@ def test_setslot_replies_once_the_replica_has_the_new_slot_state(acks):
     assert bool(run.third.node.core.votes.records) == bool(acks), "only write acks restrict elections"
 
 
-@pytest.mark.parametrize(("acks", "reply"), [(0, b"OK"), (1, b"NOREPLICAS")])
+@pytest.mark.parametrize(("acks", "reply"), [(0, b"OK"), (1, b"UNCERTAIN")])
 def test_setslot_times_out_if_the_replica_is_unreachable(acks, reply):
     run = Migrating(acks)
     run.isolate(run.target)
@@ -195,7 +195,7 @@ def test_no_ask_until_the_replica_knows_that_the_key_is_gone():
     """
     run = half_moved(1)
     run.cluster.network.cut([run.source.host], [run.source_replica.host])
-    assert run.migrate(OTHER).startswith(b"NOREPLICAS")
+    assert run.migrate(OTHER).startswith(b"UNCERTAIN")
     assert run.source.call("GET", OTHER).startswith(b"NOREPLICAS")
     assert run.source.call("CLUSTER", "GETKEYSINSLOT", "0", "10").startswith(b"NOREPLICAS")
 
@@ -210,7 +210,7 @@ def test_a_replaced_target_does_not_win_its_old_slots_back():
     # The target's replicas receive the new slot state, but no voter receives its request for an epoch.
     replicas = [run.cluster.hosts[4], run.cluster.hosts[7]]
     run.isolate(old, *replicas)
-    assert old.call("CLUSTER", "SETSLOT", "0", "NODE", id_of(old)).startswith(b"NOREPLICAS")
+    assert old.call("CLUSTER", "SETSLOT", "0", "NODE", id_of(old)).startswith(b"UNCERTAIN")
     assert old.node.core.me.config_epoch == epoch
     run.cluster.network.heal()
     run.isolate(old)
@@ -349,7 +349,7 @@ def test_a_target_that_is_refused_a_new_epoch_gets_the_slot_through_an_election(
     assert_no_data_lost(run)
 
 
-@pytest.mark.parametrize(("option", "reply"), [((), b"OK"), (("TIMEOUT", "100"), b"NOREPLICAS")])
+@pytest.mark.parametrize(("option", "reply"), [((), b"OK"), (("TIMEOUT", "100"), b"UNCERTAIN")])
 def test_setslot_with_a_timeout_reports_a_missing_ack(option, reply):
     run = Migrating(0)
     migrating = ("MIGRATING", id_of(run.target), *option)

@@ -87,7 +87,7 @@ def test_a_removed_member_loses_its_streams():
     cluster.until(lambda: len(owner.node.server.waiters) == 1, 2000)
     owner.call("RPUSH", key, "x")
     assert kept.reply() == [key.encode(), b"x"]
-    assert removed.reply().endswith(b"It may have been applied.")
+    assert (removed.reply(), removed.is_closed) == (None, True)
 
 
 def test_an_owner_refuses_a_user_that_only_it_has_disabled(cluster):

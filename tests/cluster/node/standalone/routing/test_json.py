@@ -42,7 +42,7 @@ def test_an_invalid_value_or_path_changes_nothing(cluster, call, invalid):
 def test_an_error_that_depends_on_the_data_says_that_other_slots_may_have_changed(cluster, call):
     a, b, _ = cluster.shard_keys()
     assert call(f"JSON.MSET {a} $ 1 {b} $.n 1") == (
-        b"UNCERTAIN ERR new objects must be created at the root (it may have been applied on other slots)"
+        b"UNCERTAIN new objects must be created at the root (it may have been applied on other slots)"
     )
 
 

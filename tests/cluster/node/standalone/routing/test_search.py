@@ -214,7 +214,7 @@ def test_a_change_that_fails_midway_says_so_and_then_spreads():
     while names(first):
         shards.run(1)
     shards.isolate(last)
-    assert is_error(reply := client.reply(), b"UNCERTAIN The change may still take effect: MASTERDOWN")
+    assert is_error(reply := client.reply(), b"UNCERTAIN The change may still take effect: No shard")
     assert is_transient(ServerError((entry.host, PORT), reply.decode()))
     shards.network.heal()
     shards.until(lambda: not names(last), 10_000)

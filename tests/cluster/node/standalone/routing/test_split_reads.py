@@ -117,6 +117,6 @@ def test_a_dead_shard_does_not_hold_back_the_parts_for_others():
     dead.crash()
     cluster.until(entry.core.peers[dead.node_id].seems_down, 30_000)
     reply = client.call("MSET", key, 1, *(arg for each in sorted(keys) for arg in (each, 1)))
-    assert reply.startswith(b"UNCERTAIN MASTERDOWN ")
+    assert reply.startswith(b"UNCERTAIN No primary took ")
     assert reply.endswith(b"(it may have been applied on other slots)")
     assert healthy.call("DBSIZE") == len(keys)
