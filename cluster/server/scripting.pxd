@@ -7,7 +7,7 @@ from starling.cluster.scripting.scripts cimport Scripts
 cdef class RunningScript:
     cdef public bytes name
     cdef public list argv
-    cdef public long long began_ns
+    cdef public long long began_ns, time_calls
     cdef public bint is_function, is_read_only, is_oom, may_cross_slots, has_written, is_busy
     cdef public int slot
     cdef public object killed

@@ -45,6 +45,7 @@ class RunningScript:
     - If `is_oom` is set, commands that need memory are rejected. This ends with the script's first write, so
       that its work is not left half done.
     - `is_busy` is set after `busy-reply-threshold`, when other clients start to get BUSY errors.
+    - `time_calls` counts its calls of TIME.
     - `killed` is the error message with which the script must stop, if any.
     - `slot` is the hash slot of all keys accessed so far in cluster mode, or -1.
     """
@@ -64,6 +65,7 @@ class RunningScript:
         self.has_written = False
         self.slot = -1
         self.is_busy = False
+        self.time_calls = 0
         self.killed: bytes | None = None
 
 

@@ -27,13 +27,20 @@ LOLWUT_ART = r"""
          `v'     \\  v'    '
                   `v'
 """
+FROZEN_TIME_CALLS = 10_000
+"""As in Redis, TIME stands still in a script until `busy-reply-threshold`. A script that asks this often is
+waiting for it to advance, and need not block the node for that long.
+"""
 
 
 @command("TIME", group="server", since="2.6.0", flags="LOADING STALE FAST", tips=("nondeterministic_output",))
 def time(ctx: Context) -> Reply:
     """Returns the server's Unix time as seconds and microseconds."""
     host, script = ctx.server.host, ctx.server.scripting.running
-    now_us = host.unix_us() if script is None else host.unix_us_at(script.began_ns)
+    now_us = host.unix_us()
+    if script is not None and not script.is_busy and script.time_calls < FROZEN_TIME_CALLS:
+        script.time_calls += 1
+        now_us = host.unix_us_at(script.began_ns)
     seconds, micros = divmod(now_us, 1_000_000)
     return [b"%d" % seconds, b"%d" % micros]
 

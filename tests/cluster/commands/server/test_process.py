@@ -49,3 +49,24 @@ def test_time_stands_still_within_a_script_but_not_between_scripts(starling_serv
     assert all(first == last for first, last in scripts)
     times = [tuple(map(int, first)) for first, _ in scripts]
     assert (after[0] - 60, 0) < times[0] < times[1] < times[2] < after
+
+
+WAIT_FOR_TIME = """
+local function now() local time = redis.call('TIME') return time[1] * 1000000 + time[2] end
+redis.call('SET', 'k', 'v', 'PX', 5)
+local began = now()
+repeat %s until now() > began + 20000
+return {redis.call('GET', 'k'), redis.call('PTTL', 'k')}
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("how", ["script", "function", "transaction", "slow loop"])
+def test_a_script_that_waits_for_time_ends_and_no_key_expires_in_it(starling_server, how) -> None:
+    client = starling_server.client()
+    script = WAIT_FOR_TIME % ("for _ = 1, 3000000 do end" if how == "slow loop" else "")
+    client.config_set("busy-reply-threshold", 100 if how == "slow loop" else 0)
+    client.function_load(f"#!lua name=l\nredis.register_function('f', function() {script} end)", replace=True)
+    pipeline = client.pipeline(transaction=how == "transaction")
+    pipeline.fcall("f", 0) if how == "function" else pipeline.eval(script, 0)
+    assert pipeline.execute() == [[b"v", 5]]
