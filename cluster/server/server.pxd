@@ -3,6 +3,7 @@ cimport cython
 from starling.cluster.replication.replication cimport Replication
 from starling.cluster.server.memory_accounting cimport MemoryAccounting
 from starling.cluster.server.aof_buffer cimport AofBuffer
+from starling.cluster.server.scan_cursors cimport ScanCursors
 from starling.cluster.server.stored_writes cimport StoredWrites
 from starling.cluster.server.scripting cimport Scripting
 from starling.cluster.server.shard_log cimport ShardLog
@@ -34,6 +35,7 @@ cdef class Server:
     cdef public Scripting scripting
     cdef public PubSub pubsub
     cdef public ShardLog shard_log
+    cdef public ScanCursors scan_cursors
     cdef public SlotStats slot_stats
     cdef public object options, core, statistics, lazy_free, host, runner, slot_state, random
     cdef public object users, maintenance, primary_side, replica_side

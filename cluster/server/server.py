@@ -27,6 +27,7 @@ from starling.cluster.server.memory_accounting import MemoryAccounting
 from starling.cluster.server.migration.slot_state import ReplicatedSlotState
 from starling.cluster.server.publications import Publications
 from starling.cluster.server.queries import Queries
+from starling.cluster.server.scan_cursors import ScanCursors
 from starling.cluster.server.scripting import Scripting
 from starling.cluster.server.sentinel.events import SentinelEvents
 from starling.cluster.server.shard_log import ShardLog
@@ -221,6 +222,7 @@ class Server:
         "replication",
         "runner",
         "save_failed",
+        "scan_cursors",
         "scripting",
         "search",
         "sentinel",
@@ -287,7 +289,7 @@ class Server:
             core, replication, self.primary_side, self.replica_side, self.pubsub, options
         )
         self.statistics, self.shard_log = Statistics(), ShardLog(clock)
-        self.ttl_samples = TtlSamples()
+        self.ttl_samples, self.scan_cursors = TtlSamples(), ScanCursors(host.run_id)
         self.active_expiry = True
         self.faults = Faults()
         self.plain_bytes = PLAIN_BYTES

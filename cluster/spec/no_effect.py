@@ -64,7 +64,7 @@ NO_EFFECT: Final = {name: reason for reason, names in _REASONS.items() for name 
 """Maps each directive that Starling accepts but ignores to the reason why it has no effect."""
 
 DEFAULT_ONLY: Final = {
-    "hash-seed": "A SCAN cursor is valid only on the node that returned it, and would skip keys on another.",
+    "hash-seed": "Nodes would still scan their keys in different orders.",
     "import-mode": "Keys would expire during the import.",
     "rdma-port": "Clients could not connect over RDMA.",
     "search-on-timeout": "A query that times out would return an error instead of partial results.",

@@ -1,10 +1,10 @@
 """CLUSTERSCAN: iterates over the keys of a whole cluster, slot by slot.
 
 A cursor has the form fingerprint-{tag}-position. The hash tag maps to the next slot to scan, so any cluster
-client routes the cursor to the right node. The fingerprint is a prefix of the run ID of the node that issued
-the cursor, and the position within the slot is valid only on that node. After a failover or slot move, the
-new owner scans the slot from the start. A key that exists for the whole scan is therefore returned at least
-once, and may be returned twice.
+client routes the cursor to the right node. The position within the slot is valid only on the node
+with that fingerprint. After a failover or slot move, the new owner scans the slot from the start. A slot that
+moves key by key is scanned on its source, and then on its target. A key that exists for the whole scan is
+therefore returned at least once, and may be returned twice.
 
 Source: https://valkey.io/commands/clusterscan/
 """
@@ -22,7 +22,6 @@ from starling.cluster.commands.arguments import scan_cursor, scan_options
 from starling.cluster.commands.cluster.members import core_of
 from starling.cluster.commands.cluster.slots import slot_number
 from starling.cluster.commands.keys.listing import filter_scanned
-from starling.cluster.commands.keys.pattern_slot import slot_of_pattern
 from starling.cluster.core.core import Core
 from starling.cluster.server.context import Context
 from starling.cluster.spec.command import command
@@ -30,12 +29,14 @@ from starling.cluster.spec.errors import CommandError, c_string
 from starling.cluster.store.scan import SLOT_BITS
 from starling.cluster.store.values.types import type_named
 from starling.protocol.keyslot import SLOTS, key_slot
+from starling.protocol.pattern_slot import slot_of_pattern
 from starling.protocol.resp.types import Reply
 
 START: Final = b"0"
 END: Final = b"0"
 _CURSOR: Final = re.compile(rb"([0-9a-f]+)-(\{[^{}]+\})-(\d+)\Z")
-_FINGERPRINT_DIGITS: Final = 8
+_ON_TARGET: Final = b"0" * 9
+"""Begins the fingerprint once the source of a key-by-key move has returned its keys of the slot."""
 
 
 @cache
@@ -72,20 +73,26 @@ def clusterscan(ctx: Context, cursor: bytes, *args: bytes) -> Reply:
     slot, fingerprint, position = _parse_cursor(cursor)
     if only_slot is not None and slot != only_slot:
         raise CommandError("ERR Cursor slot mismatch")
-    _require_served(ctx, core, slot)
+    is_on_target = fingerprint.startswith(_ON_TARGET) and (slot in core.migrating or slot in core.importing)
+    _require_served(ctx, core, slot, is_on_target=is_on_target)
     if pattern_slot is not None and slot != pattern_slot:
         return [_cursor(pattern_slot) if slot < pattern_slot else END, []]
-    own_fingerprint = ctx.server.host.run_id[:_FINGERPRINT_DIGITS].encode()
     single_slot = only_slot is not None or pattern_slot is not None
-    end = slot + 1 if single_slot else _end_of_range(core, slot)
-    begin = (position if fingerprint == own_fingerprint else 0) << SLOT_BITS | slot
-    next_cursor, found = ctx.db.scan(begin, options.count, end)
+    end = slot + 1 if single_slot or is_on_target else _end_of_range(core, slot)
+    is_own = fingerprint == _fingerprint(ctx, slot, is_on_target=is_on_target)
+    next_cursor, found = ctx.db.scan((position if is_own else 0) << SLOT_BITS | slot, options.count, end)
     position, next_slot = next_cursor >> SLOT_BITS, next_cursor & (SLOTS - 1)
-    is_finished = next_cursor == 0 or (single_slot and next_slot != slot)
-    return [
-        END if is_finished else _cursor(next_slot, own_fingerprint, position),
-        filter_scanned(ctx, found, options),
-    ]
+    if slot in core.migrating and not (position or is_on_target):
+        following = b"%b-{%b}-0" % (_ON_TARGET, slot_tags()[slot])
+    elif next_cursor == 0 or (single_slot and next_slot != slot):
+        following = END
+    else:
+        following = _cursor(next_slot, _fingerprint(ctx, next_slot, is_on_target=is_on_target), position)
+    return [following, filter_scanned(ctx, found, options)]
+
+
+def _fingerprint(ctx: Context, slot: int, *, is_on_target: bool) -> bytes:
+    return b"%b%x" % (_ON_TARGET * is_on_target, ctx.server.scan_cursors.fingerprint(slot))
 
 
 def _split_slot_option(args: Sequence[bytes]) -> tuple[Sequence[bytes], int | None]:
@@ -102,7 +109,7 @@ def _split_slot_option(args: Sequence[bytes]) -> tuple[Sequence[bytes], int | No
 
 
 def _parse_cursor(cursor: bytes) -> tuple[int, bytes, int]:
-    """Parses a CLUSTERSCAN cursor into (slot, run ID prefix of the node that issued it, position within the
+    """Parses a CLUSTERSCAN cursor into (slot, fingerprint of the node that issued it, position within the
     slot). Raises CommandError if it is malformed.
     """
     found = _CURSOR.match(cursor)
@@ -115,10 +122,10 @@ def _cursor(slot: int, fingerprint: bytes = b"0", position: int = 0) -> bytes:
     return b"%b-{%b}-%d" % (fingerprint if position else b"0", slot_tags()[slot], position)
 
 
-def _require_served(ctx: Context, core: Core, slot: int) -> None:
+def _require_served(ctx: Context, core: Core, slot: int, *, is_on_target: bool) -> None:
     """Raises CommandError (MOVED, CLUSTERDOWN, ...) unless this node serves the slot.
 
-    A migrating slot counts as served: this node returns the keys that it still holds.
+    The source of a migrating slot first returns the keys that it still holds, and then answers ASK.
     """
     session = ctx.session
     error = core.route(
@@ -127,7 +134,7 @@ def _require_served(ctx: Context, core: Core, slot: int) -> None:
         readonly=session.readonly,
         asking=session.asking,
         keys=1,
-        missing=0,
+        missing=int(is_on_target),
         pubsub=False,
         migrate=False,
         origin=session.origin,
@@ -137,8 +144,10 @@ def _require_served(ctx: Context, core: Core, slot: int) -> None:
 
 
 def _end_of_range(core: Core, slot: int) -> int:
-    """Returns the first slot after `slot` that this node's shard does not own."""
+    """Returns the first slot after `slot` that this node's shard does not own. A migrating slot is a range of
+    its own.
+    """
     owner = core.me.primary_id or core.me.node_id
-    return next(
-        (last + 1 for first, last in core.queries.slot_ranges(owner) if first <= slot <= last), slot + 1
-    )
+    ranges = core.queries.slot_ranges(owner)
+    end = next((last + 1 for first, last in ranges if first <= slot <= last), slot + 1)
+    return min([end, *(max(each, slot + 1) for each in core.migrating if each >= slot)])

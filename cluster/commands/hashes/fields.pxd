@@ -5,10 +5,12 @@ from starling.cluster.commands.collections cimport random_count, report_removed
 from starling.cluster.commands.float_sums cimport float_sum, is_finite_float
 from starling.cluster.commands.tokens cimport int64, is_option
 from starling.cluster.server.context cimport Context
+from starling.cluster.server.scan_cursors cimport ScanCursors, awaits_other_node
 from starling.cluster.store.values.field_table cimport FieldTable
 from starling.cluster.store.values.hash cimport Hash
 from starling.cluster.store.values.integers cimport integer_text
 from starling.cluster.store.values.sampling cimport random_indexes
+from starling.protocol.keyslot cimport key_slot
 from starling.protocol.resp.builder cimport ReplyBuilder
 
 cdef long long _INT64_MAX
@@ -46,5 +48,6 @@ cdef object _increment_float(Context ctx, bytes key, bytes field, bytes incremen
 cdef object _random_fields(Context ctx, bytes key, tuple options)
 @cython.locals(
     value=Hash, out=ReplyBuilder, options=ScanOptions, fields=list, indexes=list,
-    start=Py_ssize_t, stop=Py_ssize_t, width=Py_ssize_t, index=Py_ssize_t)
+    start=Py_ssize_t, stop=Py_ssize_t, width=Py_ssize_t, index=Py_ssize_t,
+    cursors=ScanCursors, slot=cython.int, position=cython.longlong)
 cdef object _scan(Context ctx, bytes key, object cursor, tuple args)

@@ -13,6 +13,7 @@ from starling.cluster.commands.collections import excess_repeats, random_count, 
 from starling.cluster.commands.float_sums import float_sum, is_finite_float
 from starling.cluster.commands.tokens import int64, is_option
 from starling.cluster.server.context import Context
+from starling.cluster.server.scan_cursors import MEMBER_BITS, awaits_other_node
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import SYNTAX, CommandError
 from starling.cluster.store.values.field_table import FieldTable
@@ -20,6 +21,7 @@ from starling.cluster.store.values.hash import Hash
 from starling.cluster.store.values.integers import integer_text
 from starling.cluster.store.values.sampling import random_indexes
 from starling.protocol.glob import matcher
+from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.types import OK, Reply
 
 _INT64_MAX = (1 << 63) - 1
@@ -337,10 +339,14 @@ def _scan(ctx: Context, key: bytes, cursor: int, args: tuple[bytes, ...]) -> Rep
     if value is None:
         return [b"0", []]
     options = scan_options(args, takes_type=False, names_option=b"novalues")
-    start, stop = value.scan_range(cursor, options.count)
+    cursors, slot = ctx.server.scan_cursors, key_slot(key)
+    position = cursors.position(slot, cursor, MEMBER_BITS)
+    start, stop = value.scan_range(position, options.count)
+    if start and awaits_other_node(cursor, position):
+        return [b"%d" % (cursor + 1), []]
     width, out = 1 if options.names_only else 2, ctx.reply()
     out.array(2)
-    out.bulk_integer(start)
+    out.bulk_integer(cursors.cursor(slot, start, MEMBER_BITS))
     indexes = _live_indexes(ctx, value, start, stop)
     if options.pattern is not None:
         matches, fields = matcher(options.pattern), value.field_range(start, stop)

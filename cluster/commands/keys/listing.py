@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from starling.cluster.commands.arguments import ScanOptions, scan_cursor, scan_options
 from starling.cluster.commands.keys.generic import lookup_no_touch, type_of
-from starling.cluster.commands.keys.pattern_slot import slot_of_pattern
 from starling.cluster.server.context import Context
+from starling.cluster.server.scan_cursors import KEY_BITS, awaits_other_node
 from starling.cluster.spec.command import command
+from starling.cluster.store.scan import SLOT_BITS
 from starling.cluster.store.values.types import type_named
 from starling.protocol.glob import cached_glob
 from starling.protocol.keyslot import SLOTS
+from starling.protocol.pattern_slot import slot_of_pattern
 from starling.protocol.resp.types import Reply
 
 EVERY_SHARD = "request_policy:all_shards"
@@ -58,15 +60,29 @@ def _live_keys(ctx: Context, slot: int) -> list[bytes]:
 )
 def scan(ctx: Context, cursor_text: bytes, *args: bytes) -> Reply:
     """Iterates over the keys of the database with a cursor."""
-    cursor = scan_cursor(cursor_text)
-    options = scan_options(args, takes_type=True)
-    slot = None if options.pattern is None else slot_of_pattern(options.pattern)
-    if slot is None:
-        next_cursor, found = ctx.db.scan(cursor, options.count)
-    else:  # A cursor has the slot in its low bits.
-        next_cursor, found = ctx.db.scan(slot if cursor % SLOTS < slot else cursor, options.count, slot + 1)
-        if next_cursor % SLOTS != slot:
-            next_cursor = 0
+    return _scan(ctx, scan_cursor(cursor_text), scan_options(args, takes_type=True))
+
+
+def _scan(ctx: Context, cursor: int, options: ScanOptions) -> Reply:
+    """A cursor has the slot in its low bits. Only that slot is scanned again on another node."""
+    rest, slot, end = cursor >> SLOT_BITS, cursor & (SLOTS - 1), SLOTS
+    only_slot = None if options.pattern is None else slot_of_pattern(options.pattern)
+    if only_slot is not None:
+        end = only_slot + 1
+        if slot < only_slot:
+            rest, slot = 0, only_slot
+    # The entry node of a routed SCAN adds a fingerprint of its own.
+    cursors, stream = ctx.server.scan_cursors, ctx.session.origin.stream
+    is_routed = stream is not None and stream.slots != 0
+    position = rest if is_routed else cursors.position(slot, rest, KEY_BITS)
+    next_cursor, found = ctx.db.scan(position << SLOT_BITS | slot, options.count, end)
+    next_rest, next_slot = next_cursor >> SLOT_BITS, next_cursor & (SLOTS - 1)
+    if next_slot >= end:
+        next_cursor = 0
+    elif next_rest and not is_routed:
+        if next_slot == slot and awaits_other_node(rest, position):
+            return [b"%d" % ((rest + 1) << SLOT_BITS | slot), []]
+        next_cursor = cursors.cursor(next_slot, next_rest, KEY_BITS) << SLOT_BITS | next_slot
     return [b"%d" % next_cursor, filter_scanned(ctx, found, options)]
 
 

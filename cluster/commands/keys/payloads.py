@@ -159,6 +159,7 @@ def restore_asking(ctx: Context, key: bytes, ttl_text: bytes, payload: bytes, *a
         del ctx.argv[-2:]  # strip the token, which a Redis replica would not understand
     reply = _restore(ctx, key, ttl_text, payload, args)
     ctx.server.slot_state.keys_arrived()
+    ctx.server.scan_cursors.slot_moved(key_slot(key))
     return reply
 
 

@@ -9,7 +9,6 @@ from math import inf
 from typing import Final
 
 from starling.cluster.commands.arguments import parse_double
-from starling.cluster.commands.keys.pattern_slot import slot_of_pattern
 from starling.cluster.commands.overwrites import overwrite
 from starling.cluster.commands.tokens import int64, is_option
 from starling.cluster.core.slots.routing import TRY_AGAIN
@@ -28,6 +27,7 @@ from starling.cluster.store.values.signals import handle_signals
 from starling.cluster.store.values.sorted_set import SortedSet
 from starling.protocol.keyslot import key_slot
 from starling.protocol.nan import is_nan
+from starling.protocol.pattern_slot import slot_of_pattern
 from starling.protocol.resp.types import Reply
 
 _OPTION_ARG_COUNTS: Final = {b"limit": 2, b"by": 1, b"get": 1, b"store": 1}

@@ -3,8 +3,10 @@ cimport cython
 from starling.cluster.commands.arguments cimport ScanOptions, positive, scan_cursor, scan_options
 from starling.cluster.commands.collections cimport random_count, report_removed
 from starling.cluster.server.context cimport Context
+from starling.cluster.server.scan_cursors cimport ScanCursors, awaits_other_node
 from starling.cluster.store.values.sampling cimport random_index
 from starling.cluster.store.values.set cimport Set
+from starling.protocol.keyslot cimport key_slot
 from starling.protocol.resp.builder cimport ReplyBuilder
 
 
@@ -25,5 +27,6 @@ cdef object _pop(Context ctx, bytes key)
 cdef object _pop_several(Context ctx, bytes key, long long count)
 @cython.locals(value=Set, count=cython.longlong, found=list, out=ReplyBuilder)
 cdef object _random_members(Context ctx, bytes key, tuple options)
-@cython.locals(value=Set, out=ReplyBuilder, options=ScanOptions, start=Py_ssize_t, stop=Py_ssize_t)
+@cython.locals(value=Set, out=ReplyBuilder, options=ScanOptions, start=Py_ssize_t, stop=Py_ssize_t,
+               cursors=ScanCursors, slot=cython.int, position=cython.longlong)
 cdef object _scan(Context ctx, bytes key, object cursor, tuple args)

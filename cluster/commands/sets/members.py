@@ -8,11 +8,13 @@ from __future__ import annotations
 from starling.cluster.commands.arguments import positive, scan_cursor, scan_options
 from starling.cluster.commands.collections import excess_repeats, random_count, report_removed
 from starling.cluster.server.context import Context
+from starling.cluster.server.scan_cursors import MEMBER_BITS, awaits_other_node
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import SYNTAX, CommandError
 from starling.cluster.store.values.sampling import random_index
 from starling.cluster.store.values.set import Set
 from starling.protocol.glob import matcher
+from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.types import Reply, SetReply
 
 SPOP_REBUILD_RATIO = 5
@@ -227,10 +229,15 @@ def _scan(ctx: Context, key: bytes, cursor: int, args: tuple[bytes, ...]) -> Rep
     value = _for_read(ctx, key)
     if value is None:
         return [b"0", []]
-    options, out = scan_options(args), ctx.reply()
-    start, stop = value.scan_range(cursor, options.count)
+    options = scan_options(args)
+    cursors, slot = ctx.server.scan_cursors, key_slot(key)
+    position = cursors.position(slot, cursor, MEMBER_BITS)
+    start, stop = value.scan_range(position, options.count)
+    if start and awaits_other_node(cursor, position):
+        return [b"%d" % (cursor + 1), []]
+    out = ctx.reply()
     out.array(2)
-    out.bulk_integer(start)
+    out.bulk_integer(cursors.cursor(slot, start, MEMBER_BITS))
     if options.pattern is None:
         out.array(stop - start)
         value.write_range(out, start, stop)

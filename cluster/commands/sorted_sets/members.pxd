@@ -5,10 +5,12 @@ from starling.cluster.commands.collections cimport random_count, report_removed
 from starling.cluster.commands.conditions cimport condition_bit
 from starling.cluster.commands.tokens cimport is_option
 from starling.cluster.server.context cimport Context
+from starling.cluster.server.scan_cursors cimport ScanCursors, awaits_other_node
 from starling.cluster.store.values.sampling cimport random_index, random_indexes
 from starling.cluster.store.values.scored_list cimport ScoredList
 from starling.cluster.store.values.sorted_set cimport SortedSet
 from starling.protocol.doubles cimport format_17_digits, format_double
+from starling.protocol.keyslot cimport key_slot
 from starling.protocol.nan cimport is_nan
 from starling.protocol.resp.builder cimport ReplyBuilder
 
@@ -35,5 +37,6 @@ cdef object _rank(Context ctx, bytes key, bytes member, tuple options, bint reve
 @cython.locals(with_scores=bint, value=SortedSet, out=ReplyBuilder, ranks=list, rank=Py_ssize_t)
 cdef object _random_members(Context ctx, bytes key, tuple options)
 @cython.locals(value=SortedSet, scan_args=ScanOptions, with_scores=bint, is_listpack=bint, step=ScoredList,
-               out=ReplyBuilder, mark=Py_ssize_t, count=Py_ssize_t, index=Py_ssize_t, score=double)
+               out=ReplyBuilder, mark=Py_ssize_t, count=Py_ssize_t, index=Py_ssize_t, score=double,
+               cursors=ScanCursors, slot=cython.int, position=cython.longlong, start=Py_ssize_t)
 cdef object _scan(Context ctx, bytes key, bytes cursor_text, tuple options)

@@ -13,6 +13,7 @@ from starling.cluster.commands.collections import excess_repeats, random_count, 
 from starling.cluster.commands.conditions import GT, LT, NX, XX, condition_bit
 from starling.cluster.commands.tokens import is_option
 from starling.cluster.server.context import Context
+from starling.cluster.server.scan_cursors import MEMBER_BITS, awaits_other_node
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import SYNTAX, CommandError
 from starling.cluster.store.values.sampling import random_index, random_indexes
@@ -20,6 +21,7 @@ from starling.cluster.store.values.scored_list import ScoredList
 from starling.cluster.store.values.sorted_set import SortedSet
 from starling.protocol.doubles import format_17_digits, format_double
 from starling.protocol.glob import matcher
+from starling.protocol.keyslot import key_slot
 from starling.protocol.nan import is_nan
 from starling.protocol.resp.types import NULL_ARRAY, Reply
 
@@ -260,9 +262,15 @@ def _scan(ctx: Context, key: bytes, cursor_text: bytes, options: tuple[bytes, ..
     scan_args = scan_options(options, takes_type=False, names_option=b"noscores")
     matches = None if scan_args.pattern is None else matcher(scan_args.pattern)
     with_scores, is_listpack = not scan_args.names_only, not value.is_converted()
-    step, out = ScoredList(), ctx.reply()
+    cursors, slot = ctx.server.scan_cursors, key_slot(key)
+    position = cursors.position(slot, cursor, MEMBER_BITS)
+    step = ScoredList()
+    start = value.collect_scan(step, position, scan_args.count)
+    if start and awaits_other_node(cursor, position):
+        return [b"%d" % (cursor + 1), []]
+    out = ctx.reply()
     out.array(2)
-    out.bulk_integer(value.collect_scan(step, cursor, scan_args.count))
+    out.bulk_integer(cursors.cursor(slot, start, MEMBER_BITS))
     mark, count = out.begin_array(), 0
     for index in range(step.count):
         if matches is None or matches(step.member_at(index)):

@@ -411,4 +411,5 @@ class DataSet:
             return str(error)
         finally:
             server.loading = False
+            server.scan_cursors.data_loaded()
         return None

@@ -153,6 +153,7 @@ class Loading:
         done = self._done
         self._forget()
         self._server.loading = self._server.async_loading = False
+        self._server.scan_cursors.data_loaded()
         done(error)
 
     def _forget(self) -> None:

@@ -37,6 +37,7 @@ class Visibility:
         databases = used_databases(self._server.databases) or self._server.databases[:1]
         for database, slot in product(databases, slotset.to_slots(added)):
             database.hide_slot(slot)
+            self._server.scan_cursors.slot_moved(slot)
         # CLUSTER RESET ends all migrations, so nothing would trim their keys later.
         was_reset = not (self._core.members.others or self._core.me.owned or self._server.loading)
         for database, slot in product(databases, slotset.to_slots(removed)):
