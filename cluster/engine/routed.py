@@ -22,6 +22,7 @@ from starling.cluster.server.server import Server
 from starling.cluster.session.session import SEVERAL_SLOTS, Session
 from starling.cluster.session.waiters import Waiter
 from starling.cluster.spec.client_origin import StreamState
+from starling.protocol.pattern_slot import slot_of_pattern
 from starling.protocol.resp.types import NO_REPLY, ErrorReply, Reply
 
 CONTROL: Final = b"(route)"
@@ -70,6 +71,14 @@ _OTHER_SLOTS: Final = ErrorReply(b"TRYAGAIN A shard does not serve the expected 
 def routes_clients(core: Core) -> bool:
     has_port = any(peer.standalone_ports.for_writes(by_tls=False) for peer in core.peers.values())
     return has_port and core.management.is_managed
+
+
+def listed_slot(name: str, argv: list[bytes]) -> int | None:
+    """Returns the only slot in which a KEYS or SCAN can find keys, or None."""
+    if name == "scan":
+        patterns = [argv[at + 1] for at in range(2, len(argv) - 1, 2) if argv[at].lower() == b"match"]
+        return slot_of_pattern(patterns[-1]) if patterns else None
+    return slot_of_pattern(argv[1]) if name == "keys" else None
 
 
 def session_fields(server: Server, session: Session) -> list[bytes]:

@@ -18,7 +18,7 @@ from starling.cluster.engine.checks import Request
 from starling.cluster.engine.command_table import CommandEntry, CommandTable, merge_slots
 from starling.cluster.engine.executor import Executor
 from starling.cluster.engine.propagate import ALL, Propagation
-from starling.cluster.engine.routed import SCRIPT_LEFT_SLOT, SEES_ONE_SHARD
+from starling.cluster.engine.routed import SCRIPT_LEFT_SLOT, SEES_ONE_SHARD, listed_slot
 from starling.cluster.engine.script_view import ScriptView, write_error
 from starling.cluster.scripting.bridge import Bridge
 from starling.cluster.scripting.runtime import Script
@@ -448,9 +448,8 @@ class ScriptCalls:
         """
         server, client = self._server, self._context.client
         if not entry.is_keyed:
-            if (entry.is_search or entry.name in SEES_ONE_SHARD) and not server.is_sharded:
-                server.shard_log.add(KEYLESS_IN_SCRIPT, entry.name, client, [])
-            return SCRIPT_LEFT_SLOT if entry.name in SEES_ONE_SHARD and client.origin.stream else None
+            is_wide = entry.is_search or entry.name in SEES_ONE_SHARD
+            return self._check_keyless(entry, argv, running) if is_wide else None
         if server.core is None and client.slot == _SEVERAL_SLOTS and self._has_left_slot:
             return None
         slot = entry.slot(argv)
@@ -478,6 +477,18 @@ class ScriptCalls:
             return b"ERR Script attempted to access keys that do not hash to the same slot"
         running.slot = slot
         return None
+
+    def _check_keyless(self, entry: CommandEntry, argv: list[bytes], running: RunningScript) -> bytes | None:
+        """Checks a command for all keys. A routed script may list only the keys of its own slot."""
+        server, client = self._server, self._context.client
+        slot = listed_slot(entry.name, argv)
+        if slot is not None and slot == self._declared_slot(running.argv):
+            core = server.core
+            is_split = core is not None and (slot in core.migrating or slot in core.importing)
+            return _interruption(running, _NOT_LOCAL) if is_split and client.origin.stream else None
+        if not server.is_sharded:
+            server.shard_log.add(KEYLESS_IN_SCRIPT, entry.name, client, [])
+        return SCRIPT_LEFT_SLOT if client.origin.stream and not entry.is_search else None
 
     def _log_undeclared(
         self, entry: CommandEntry, argv: list[bytes], slot: int, running: RunningScript

@@ -8,7 +8,7 @@ import pytest
 from starling.cluster.server.scan_cursors import KEY_BITS, MEMBER_BITS, ScanCursors
 from starling.protocol.keyslot import key_slot
 from tests.cluster.node.migrating import KEY, Migrating
-from tests.cluster.node.simulated import restart
+from tests.cluster.node.simulated import info_fields, restart
 from tests.cluster.node.standalone.routing.cluster import Routed, replica_of
 from tests.support.local import Local
 
@@ -107,6 +107,10 @@ def test_zscan_across_a_failover_to_a_successor_that_has_restarted(is_routed):
         cluster.plain(cluster.shards[cluster.shards[0] is primary]),
     )
     routed.call("ZADD", KEY, *(arg for name in NAMES for arg in (hash_of(name), name)))
+    replica.call("BGREWRITEAOF")  # A snapshot has the members in the order of their scores.
+    cluster.until(
+        lambda: info_fields(replica.call("INFO", "persistence"))["aof_rewrite_in_progress"] == "0", 5000
+    )
     restart(replica)
     cluster.until(lambda: replica.node.server.replica_side.link_up and cluster.is_stable(), 30_000)
     scan = begun("ZSCAN", routed.call if is_routed else primary.call)

@@ -3,6 +3,7 @@
 import pytest
 
 from starling.cluster.scripting.scripts import EVAL_SCRIPTS_MAX
+from starling.protocol.keyslot import key_slot
 from tests.cluster.node.simulated import restart
 from tests.cluster.node.standalone.routing.cluster import Routed, ask
 
@@ -61,3 +62,30 @@ def test_an_owner_keeps_a_loaded_script_and_gets_a_flushed_one_again(cluster, sh
     others = (f"EVAL return({n}) 1 {key}" for n in range(EVAL_SCRIPTS_MAX))
     assert ask(client, run, *others, run)[-1] == 2
     assert ask(client, "SCRIPT FLUSH", f"EVAL {SOURCE} 1 {own}", run) == [b"OK", 1, 3]
+
+
+LISTINGS = {
+    "keys": "return(redis.call('KEYS',KEYS[1]..':*'))",
+    "scan": "return(redis.call('SCAN',0,'MATCH',KEYS[1]..':*')[2])",
+}
+
+
+@pytest.mark.parametrize("name", LISTINGS)
+def test_a_script_lists_the_keys_of_its_slot_while_slots_move(name):
+    cluster = Routed(5)
+    client, tags = cluster.plain(), [f"{{t{number}}}" for number in range(8)]
+    ask(client, *(f"SET {tag}:a 1" for tag in tags))
+    cluster.scale(5, 0)
+    while len(cluster.layout()) != 5 or not cluster.is_stable():
+        found = ask(client, *(f"EVAL {LISTINGS[name]} 1 {tag}" for tag in tags))
+        assert found == [[f"{tag}:a".encode()] for tag in tags]
+        cluster.run(10)
+
+
+def test_a_script_does_not_list_half_of_a_slot_that_moves_key_by_key(cluster):
+    (source, target, _), key = cluster.shards, cluster.shard_keys()[0]
+    tag, slot, client = f"{{{key}}}", str(key_slot(key.encode())), cluster.plain()
+    ask(client, f"MSET {tag} 1 {tag}:a 1")
+    assert target.call("CLUSTER", "SETSLOT", slot, "IMPORTING", source.node_id) == b"OK"
+    assert source.call("CLUSTER", "SETSLOT", slot, "MIGRATING", target.node_id) == b"OK"
+    assert client.call("EVAL", LISTINGS["keys"], 1, tag).startswith(b"ABORTED ")
