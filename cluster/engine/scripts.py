@@ -471,12 +471,22 @@ class ScriptCalls:
                 if message.startswith((b"MOVED ", b"CROSSSLOT ")):
                     return b"ERR " + _NOT_LOCAL
                 return _interruption(running, _OUTAGES.get(message, _NOT_LOCAL))
+            if client.origin.stream and client.asking and self._lacks_undeclared(entry, argv, running):
+                return _interruption(running, _NOT_LOCAL)
         if running.may_cross_slots or slot == running.slot:
             return None
         if running.slot >= 0:
             return b"ERR Script attempted to access keys that do not hash to the same slot"
         running.slot = slot
         return None
+
+    def _lacks_undeclared(self, entry: CommandEntry, argv: list[bytes], running: RunningScript) -> bool:
+        """ASK is only about a script's declared keys. The source may still have any other, and
+        creating it here would leave two versions.
+        """
+        script = self._table.find(running.argv)
+        declared = () if script is None else script.keys(running.argv)
+        return any(key not in declared and self._context.db.peek(key) is None for key in entry.keys(argv))
 
     def _check_keyless(self, entry: CommandEntry, argv: list[bytes], running: RunningScript) -> bytes | None:
         """Checks a command for all keys. A routed script may list only the keys of its own slot."""

@@ -82,10 +82,15 @@ def test_a_script_lists_the_keys_of_its_slot_while_slots_move(name):
         cluster.run(10)
 
 
-def test_a_script_does_not_list_half_of_a_slot_that_moves_key_by_key(cluster):
+def test_a_script_does_not_use_half_of_a_slot_that_moves_key_by_key(cluster):
     (source, target, _), key = cluster.shards, cluster.shard_keys()[0]
     tag, slot, client = f"{{{key}}}", str(key_slot(key.encode())), cluster.plain()
     ask(client, f"MSET {tag} 1 {tag}:a 1")
     assert target.call("CLUSTER", "SETSLOT", slot, "IMPORTING", source.node_id) == b"OK"
     assert source.call("CLUSTER", "SETSLOT", slot, "MIGRATING", target.node_id) == b"OK"
     assert client.call("EVAL", LISTINGS["keys"], 1, tag).startswith(b"ABORTED ")
+    # The declared key is missing, so these run on the target.
+    assert client.call("EVAL", f"return redis.call('INCR', '{tag}:a')", 1, f"{tag}new").startswith(
+        b"ABORTED "
+    )
+    assert client.call("EVAL", SOURCE, 1, f"{tag}new") == 1
