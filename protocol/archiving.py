@@ -68,7 +68,7 @@ class NodeState:
     archives: list[str] = field(default_factory=list)
     """The IDs of the connected archive streams."""
     clock_ms: int = 0
-    """The node's Unix time. Nodes of 1.4 send neither this nor the fields below."""
+    """The node's Unix time. Archives of 1.4 have neither this nor the fields below."""
     flushes: int = 0
     """The FLUSHALL and FLUSHDB commands of the node's own clients, since the process started."""
     deletions: int = 0

@@ -28,7 +28,6 @@ from starling.cluster.core.failover.handover.step_down import StepDown
 from starling.cluster.core.failover.voter_lists.voter_agreement import VoterAgreement
 from starling.cluster.core.failover.voter_lists.voter_changes import VoterChanges
 from starling.cluster.core.failover.voter_lists.voter_state import VoterStates
-from starling.cluster.core.failover.write_acks.auto_switch import AutoSwitch
 from starling.cluster.core.failover.write_acks.epoch_grants import EpochGrants
 from starling.cluster.core.failover.write_acks.in_sync import InSyncSets
 from starling.cluster.core.failover.write_acks.read_lease import ReadLease
@@ -118,7 +117,7 @@ class Components:
         self.suspicion = Suspicion(env, outbox, members, voters, self.gossip, self.announcer, self.prober)
         self.addresses = Addresses(env, outbox, members, self.announcer, self.prober)
         self.capabilities = CapabilityExchange(env, outbox, members)
-        self.database_switch = DatabaseSwitch(env, outbox, members, slot_map, self.capabilities)
+        self.database_switch = DatabaseSwitch(env, outbox, members, slot_map)
 
         self.roles = Roles(
             env, outbox, members, slot_map, epochs, votes, local_copy, self.announcer, self._abandon_failover
@@ -144,7 +143,6 @@ class Components:
         slot_map, epochs, votes = state.slot_map, state.epochs, state.votes
         promises, local_copy, management = state.promises, state.local_copy, state.management
         self.manual_status = ManualFailoverStatus()
-        self.auto_switch = AutoSwitch(env, outbox, members, slot_map, voters)
         self.records = SyncRecords(env, outbox, members, voters, votes, promises, management)
         self.read_lease = ReadLease(
             env, outbox, members, voters, slot_map, promises, self.records, self.prober
@@ -318,7 +316,6 @@ class Components:
 
     def update(self) -> None:
         """Lets the components react to the input that has just been handled."""
-        self.auto_switch.update()
         self.database_switch.update()
         self.autopilot.update()
         self.slot_failover.update()
@@ -332,7 +329,6 @@ class Components:
         self.id_check.update()
 
     def restore(self, loaded: nodes_format.SavedView) -> None:
-        self.auto_switch.set(is_allowed=loaded.allows_auto_acks)
         self.database_switch.set(is_allowed=loaded.allows_databases)
         self._state.identity.restore()
         self._state.epochs.restore(loaded.current_epoch, loaded.last_vote_epoch)
@@ -345,7 +341,7 @@ class Components:
         )
         self.autopilot.restore(loaded.autopilot)
         self._state.members.restore(loaded.peers)
-        self._state.member_keys.restore(loaded.bus_keys, has_members=bool(self._state.members.others))
+        self._state.member_keys.restore(loaded.bus_keys, self._state.members.others)
         self.restart.restore(loaded.peers)
         self._state.slot_map.marks.restore(loaded.migrating, loaded.importing)
         self._state.slot_map.add_departed(loaded.departed)
@@ -391,7 +387,6 @@ class Components:
             self.records.reset()
             self._state.local_copy.keep_in_sync(())
         self.agreement.reset()
-        self.auto_switch.set(is_allowed=False)
         self.database_switch.set(is_allowed=False)
         self.atomic.reset(was_replica=was_replica)
         self.discovery.reset()

@@ -216,19 +216,6 @@ class Core:
         self._components.announcer.member(above=self.members.saved_incarnation)
         self._settle()
 
-    def open_bus(self, now_ms: int) -> None:
-        """Notes that this node has joined a cluster that may have members of release 1.4."""
-        self._begin(now_ms)
-        self.member_keys.open()
-        self._settle()
-
-    def close_bus(self, now_ms: int, *, trusts_members: bool) -> None:
-        """Ends the open bus. Contacting every member makes it close its bus too, and present its key."""
-        self._begin(now_ms)
-        self.member_keys.close(peer.node_id for peer in self.members.others if trusts_members)
-        self._components.capabilities.ask_all()
-        self._settle()
-
     def update_member_keys(self, now_ms: int, keys: dict[str, bytes], removed_ids: list[str]) -> None:
         self._begin(now_ms)
         self.member_keys.update(keys, removed_ids)
@@ -236,7 +223,7 @@ class Core:
 
     def note_refusal(self, now_ms: int, obstacle: str) -> None:
         """Notes that the bus has refused a peer or was refused, which explains why a node has not joined."""
-        self._components.membership.password_check.note_refusal(now_ms, obstacle)
+        self._components.membership.refusals.note(now_ms, obstacle)
 
     # Before and after each input
 
@@ -338,9 +325,9 @@ class Core:
         return self._components.in_sync.proposed
 
     @property
-    def auto_acks_wait_for(self) -> list[Peer]:
-        """The members for whose upgrade `cluster-write-acks auto` acts as 0."""
-        return self._components.auto_switch.waits_for()
+    def upgrade_obstacle(self) -> str:
+        """The refusal that has kept a node from all its members since it loaded a nodes.conf without keys."""
+        return "" if self.member_keys.are_saved else self._components.membership.refusals.last_obstacle
 
     @property
     def databases_wait_for(self) -> list[Peer]:

@@ -24,7 +24,7 @@ _PROMISE_NOTHING = (
     *(bus.Probe, bus.ProbeRequest, bus.IndirectAck, bus.AddressHint),
     *(bus.FailureReports, bus.CrashCheck, bus.CrashConfirmed, bus.LastWrite),
     *(bus.RumorAcks, bus.ViewRequest, IdCheck, IdStatus, IdInUse),
-    *(bus.Published, bus.ShardPublished, bus.PublishAck, bus.PublishLoss, bus.PublishLossAck),
+    *(bus.Published, bus.PublishAck, bus.PublishLoss, bus.PublishLossAck),
     *(bus.DiskCheckRequest, bus.TakeOverRequest, bus.PausedOffset, bus.VoteRefused),
     *(shared.StampRequest, shared.StampReply, shared.ChunkRequest, shared.Chunk, shared.EditRequest),
     shared.UnstoredSettings,

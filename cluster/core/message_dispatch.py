@@ -114,8 +114,6 @@ class MessageDispatch:
                 self._to.publishing.receive_ack(peer, message)
             case bus.PublishLoss() | bus.PublishLossAck():
                 self._to.publishing.losses.receive(peer, message)
-            case bus.ShardPublished():
-                self._to.publishing.receive_sharded(message)
             case AutopilotMessage():
                 self._to.autopilot.receive(message)
             case _:

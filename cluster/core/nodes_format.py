@@ -20,12 +20,9 @@ therefore announces that `end` closes the line. It comes before lastVoteEpoch, w
 
 Source: https://redis.io/docs/latest/commands/cluster-nodes/
 
-- `idCheck`, `features`: only for a return to release 1.4. They tell it that the members answer the check of
-  this node's id, and can hold every type of value.
 - `handOverEpoch`: this node raises currentEpoch when it hands over a slot (slots/forgotten.py).
-- `autoAcks`: every member has had `cluster-write-acks auto` (failover/write_acks/auto_switch.py).
 - `databases`: every member has had several databases (membership/database_switch.py).
-- `busKeys`: the bus is closed, and these are the members' public keys (state/member_keys.py).
+- `busKeys`: the members' public keys (state/member_keys.py).
 - `clusterId`: the cluster's id.
 - `founding`: during a founding, the seeds' ids, the founder's first. `committed` is 1 once the seed cannot
   give it up.
@@ -53,7 +50,6 @@ from starling.cluster.core.state.member_keys import keys_from_text
 from starling.cluster.core.state.state import State
 from starling.cluster.core.state.voters import SavedVoterList
 from starling.protocol.gossip import slotset
-from starling.protocol.gossip.capabilities import RELEASE_1_4
 from starling.protocol.gossip.messages import VERSION_MAX, SyncRecord, VoterList
 
 _UNSHARDED = "cluster-unsharded:"
@@ -184,15 +180,11 @@ def saved_text(state: State) -> str:
         f"vars currentEpoch {state.epochs.current} format 2 lastVoteEpoch {state.epochs.last_vote} "
         f"incarnation {_UNSHARDED * state.env.settings.unsharded}{state.members.saved_incarnation}"
     )
-    if state.members.others and not any(peer.is_refused for peer in members):
-        lines[-1] += f" idCheck 1 features {RELEASE_1_4}"
     if not state.env.settings.write_acks:
         lines[-1] += " handOverEpoch 1"
-    if state.env.settings.allows_auto_acks:
-        lines[-1] += " autoAcks 1"
     if state.env.settings.allows_databases:
         lines[-1] += " databases 1"
-    if state.member_keys.is_closed and state.members.others:
+    if state.member_keys.are_saved and state.members.others:
         lines[-1] += f" busKeys {state.member_keys.to_text()}"
     if state.votes.records:
         lines[-1] += f" inSync {records_text.to_text(state.votes.records.values())}"
@@ -252,7 +244,6 @@ class SavedView:
     last_vote_epoch: int = 0
     incarnation: int = 0
     has_hand_over_epoch: bool = False
-    allows_auto_acks: bool = False
     allows_databases: bool = False
     bus_keys: dict[str, bytes] | None = None
     promise_ms: int = 0
@@ -376,7 +367,6 @@ class _Parser:
         view.cluster_id = self._id(pairs["clusterId"]) if "clusterId" in pairs else ""
         view.served_id = self._id(pairs["servedId"]) if "servedId" in pairs else ""
         view.has_hand_over_epoch = "handOverEpoch" in pairs
-        view.allows_auto_acks = "autoAcks" in pairs
         view.allows_databases = "databases" in pairs
         view.data = saved_data.from_text(pairs.get("savedData", ""))
         view.retired_id = self._id(pairs["setAside"]) if "setAside" in pairs else ""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Final, NamedTuple, Protocol
+from typing import Final, NamedTuple
 
 from starling.cluster.spec.option_kinds import AUTO
 from starling.protocol.gossip.autopilot_state import NO_SHAPE, Shape
@@ -59,19 +59,6 @@ def _preferred(port: int, tls_port: int, by_tls: bool) -> int:
 NO_STANDALONE_PORTS: Final = StandalonePorts()
 
 
-class Passwords(Protocol):
-    """The hashes of the passwords with which nodes join (membership/password_check.py)."""
-
-    def known(self) -> list[bytes]:
-        """Returns those that this node can offer, the most likely first."""
-
-    def accepted(self) -> list[bytes] | None:
-        """Returns those that admit a node: [] if it needs none, and None while this node cannot tell."""
-
-    def accepted_for_tunnels(self) -> list[bytes] | None:
-        """The same for a member that acts for users. Joining a cluster that is managed by hand needs none."""
-
-
 @dataclass(slots=True)
 class Settings:
     """The cluster-* directives. On CONFIG SET the node updates them in place and calls
@@ -88,9 +75,6 @@ class Settings:
     - `preferred_endpoint`: cluster-preferred-endpoint-type, which is ip, hostname or unknown-endpoint.
     - `disk_failover`: a primary whose disk fails hands over. That is so with cluster-sick-failover, and with
       `appendfsync always`.
-    - `write_acks`: the value of cluster-write-acks that is in effect. For `auto`, that is 0 until the whole
-      cluster allows it (failover/write_acks/auto_switch.py), and then AUTO.
-    - `prepares_auto_acks`: `auto` waits only for the first list of voters.
     - `databases`: cluster-databases, or 0 in an unsharded cluster.
     - `allows_databases`: every member has had several databases (membership/database_switch.py).
     """
@@ -107,9 +91,6 @@ class Settings:
     sick_failover: bool = False
     disk_failover: bool = False
     write_acks: int = 0
-    wants_auto_acks: bool = False
-    allows_auto_acks: bool = False
-    prepares_auto_acks: bool = False
     require_full_coverage: bool = True
     allow_reads_when_down: bool = False
     allow_pubsub_when_down: bool = True
@@ -122,7 +103,6 @@ class Settings:
     standalone_ports: StandalonePorts = NO_STANDALONE_PORTS
     relay_key: bytes = b""
     secret: Callable[[int], bytes] | None = None
-    passwords: Passwords | None = None
     has_external_port: bool = False
     replicates_by_tls: bool = False
     preferred_endpoint: str = "ip"
@@ -139,15 +119,6 @@ class Settings:
     settle_ms: int = 10_000
     replace_after_ms: int = 300_000
     balance: str = "slots"
-
-    def set_write_acks(self, value: int) -> None:
-        self.wants_auto_acks = value == AUTO
-        self.write_acks = value if self.allows_auto_acks else max(0, value)
-
-    def allow_auto_acks(self, *, is_allowed: bool) -> None:
-        self.allows_auto_acks = is_allowed
-        if self.wants_auto_acks:
-            self.set_write_acks(AUTO)
 
     @property
     def acks_alone(self) -> bool:

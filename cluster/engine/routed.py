@@ -135,7 +135,7 @@ def _resume(server: Server, session: Session, stream: StreamState, fields: list[
     session.protocol, session.no_touch, session.no_evict = int(protocol), b"T" in flags, b"E" in flags
     session.logged_in = session.authenticated = True
     stream.slots, user, is_login = 0, server.users.get(name), name != stream.user
-    database = int(fields[7]) if len(fields) > 7 else 0  # An entry node of release 1.4 sends none.
+    database = int(fields[7])
     if user is None or (is_login and user.needs_password and b"P" not in flags):
         stream.halt = (
             b"NOPERM This user is missing or needs a password on the key's node. Define it on all nodes, as "

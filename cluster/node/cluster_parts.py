@@ -120,12 +120,12 @@ class ClusterParts:
         # Even without the port, a primary serves the clients that other nodes relay.
         port_class = RoutingPort if server.is_sharded else RelayPort
         self.standalone: StandalonePort = port_class(node.clients, core)
-        core.settings.passwords = self.join_passwords = JoinPasswords(log, server, core, precedence, hashes)
+        self.join_passwords = JoinPasswords(server, core, precedence, hashes)
         server.sharing = self.shared = SharedManager(
             world, log, server, core, engine, files, node.config_changes, precedence
         )
         self.bus_admission = BusAdmission(
-            world, log, server, core, self.bus, self.join_passwords, self.standalone, self.driver.settle
+            world, log, server, core, self.bus, self.join_passwords, self.driver.settle
         )
 
     def open_bus(self) -> None:

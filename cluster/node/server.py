@@ -401,7 +401,7 @@ class ServerNode:
                 "slot migrations": cluster.migrations.tick,
                 "autopilot": cluster.autopilot.tick,
                 "shared state": cluster.shared.tick,
-                "open bus": cluster.join_passwords.tick,
+                "join passwords": cluster.join_passwords.tick,
                 "bus admission": cluster.bus_admission.tick,
                 **events,
             }

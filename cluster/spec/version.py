@@ -18,4 +18,3 @@ UPGRADE_ADVICE = (
 )
 UNSUPPORTED_RELEASE = f"it runs a release before {OLDEST_RELEASE}. {UPGRADE_ADVICE}."
 """Says why a peer is refused, and what to do."""
-LACKS_DATABASES = "it runs release 1.4, which would lose the keys outside database 0. Upgrade it."

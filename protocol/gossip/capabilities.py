@@ -8,25 +8,19 @@ from __future__ import annotations
 
 from typing import Final
 
-RELEASE_1_4: Final = 0x0FFF_F9FF
-"""The capabilities of release 1.4, which looks for them one by one."""
-AUTO_ACKS: Final = 1 << 28
-"""The node has `cluster-write-acks auto`."""
+RELEASE_2_0: Final = 0xDFFF_F9FF
+"""The capabilities that every node of release 2.0 has."""
 AUTO_ACKS_IN_EFFECT: Final = 1 << 29
-"""The node knows that every member has had AUTO_ACKS."""
-CLOSED_BUS: Final = 1 << 30
-"""The node can authenticate bus links with its own key."""
-DATABASES: Final = 1 << 31
-"""The node has `cluster-databases`."""
+"""Makes a node of 2.0 use `cluster-write-acks auto`, even if it still lists a dead member of 1.4."""
 ONE_DATABASE: Final = 1 << 32
 """The node is sharded, and its `cluster-databases` is 1."""
 DATABASES_IN_EFFECT: Final = 1 << 33
 """The node knows that every member has had several databases."""
 KNOWS_UNCERTAIN: Final = 1 << 34
 """As the source of a MIGRATE, the node knows that its target may have stored a key despite UNCERTAIN."""
-ALL_CAPABILITIES: Final = RELEASE_1_4 | AUTO_ACKS | CLOSED_BUS | DATABASES | KNOWS_UNCERTAIN
+ALL_CAPABILITIES: Final = RELEASE_2_0 | AUTO_ACKS_IN_EFFECT | KNOWS_UNCERTAIN
 """What every node of this release advertises."""
 
 
 def is_too_old(capabilities: int) -> bool:
-    return capabilities & RELEASE_1_4 != RELEASE_1_4
+    return capabilities & RELEASE_2_0 != RELEASE_2_0

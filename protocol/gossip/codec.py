@@ -96,7 +96,6 @@ from starling.protocol.gossip.messages import (
     RumorAcks,
     Rumors,
     ShardBatch,
-    ShardPublished,
     SlotsHandedOver,
     StillMigrating,
     SuspectFact,
@@ -121,7 +120,6 @@ __all__ = [
     "DATAGRAM_BYTES_MAX",
     "FRAME_BYTES_MAX",
     "MalformedFrame",
-    "StreamDecoder",
     "decode",
     "encode",
     "encoded_bytes",
@@ -186,8 +184,7 @@ _MEMBER = record(MemberFact, _MEMBER_FIELDS)
 _CLAIM = record(ClaimFact, _CLAIM_FIELDS)
 _RUMOR = record(Rumor, {"fact": _FACT, "member_list_hash": U32, "notified": U64, "until": OPTIONAL_ID})
 _RUMOR_ACK = record(RumorAck, {"has_fact": FLAG, "notified": U64})
-_PUBLISHED = {"channel": BYTES, "message": BYTES}
-_PUBLICATION = record(Publication, _PUBLISHED)
+_PUBLICATION = record(Publication, {"channel": BYTES, "message": BYTES})
 _BATCH = {
     "origin": NODE_ID,
     "life": VERSION,
@@ -222,7 +219,7 @@ _SAVED = {"saved_id": OPTIONAL_ID, "saved_offset": U64}
 _HEALTH = {"health": U8, "priority": U32, "link_down": FLAG, **_SAVED, "indexes": U8}
 
 # The wire number of each message kind. Append only: a number keeps its meaning while LAYOUT_VERSION is
-# unchanged. The numbers 1, 2 and 16 belonged to retired messages and must not be reused.
+# unchanged. The numbers 1, 2, 16, 17, 75 and 76 belonged to retired messages and must not be reused.
 _LAYOUTS: dict[int, Layout] = {
     **discovery.LAYOUTS,
     29: Layout(
@@ -348,7 +345,6 @@ _LAYOUTS: dict[int, Layout] = {
         nested_defaults={"coordinator_record.shared": NO_STAMP},
     ),
     43: Layout(ElectionEnded, {"primary_id": NODE_ID, "election_epoch": VERSION}),
-    17: Layout(ShardPublished, _PUBLISHED),
     18: Layout(
         FailureReports,
         {"member_list_hash": U64, "sender_index": U32, "groups": many(_FAILURE_REPORT_GROUP, _ITEMS_MAX)},
@@ -453,27 +449,3 @@ def rumor_bytes(rumor: Rumor) -> int:
 
 RUMORS_BYTES: Final = _HEADER.size + 8
 """The encoded size of an empty Rumors message (a batch of gossip), including its header."""
-
-
-class StreamDecoder:
-    """Splits a cluster bus TCP stream into messages, using the body length in each message's header."""
-
-    def __init__(self) -> None:
-        self._buffer = bytearray()
-
-    def feed(self, data: bytes) -> list[Message]:
-        """Buffers received bytes and returns the messages that are now complete.
-
-        Raises MalformedFrame for invalid bytes, after which the stream is unusable.
-        """
-        self._buffer += data
-        messages: list[Message] = []
-        while len(self._buffer) >= _HEADER.size:
-            length = _HEADER.size + int.from_bytes(self._buffer[22:26], "big")
-            if self._buffer[:2] != MAGIC or length > FRAME_BYTES_MAX:
-                raise MalformedFrame("wrong magic or frame too large")
-            if len(self._buffer) < length:
-                break
-            messages.append(decode(bytes(self._buffer[:length])))
-            del self._buffer[:length]
-        return messages

@@ -11,7 +11,6 @@ from typing import ClassVar, Final
 
 from starling.protocol.gossip.autopilot_state import REPLICAS_MAX, SHAPE, Shape
 from starling.protocol.gossip.fields import (
-    BYTES,
     FLAG,
     HOST,
     NODE_ID,
@@ -33,7 +32,6 @@ from starling.protocol.values import value
 
 FOUNDING_NODES_MAX: Final = 10_000
 """The most nodes in a first layout, which must fit into one frame. Further nodes join afterwards."""
-PROOFS_MAX: Final = 64
 _SEED_IDS_MAX: Final = 256
 
 
@@ -163,28 +161,6 @@ class Removed(Message):
     cluster_id: str
 
 
-@value
-class PasswordRequest(Message):
-    """Asks a node that wants to become a member for a PasswordProof, at `host` and `bus_port`.
-
-    `is_refused` says that its last one matched no valid password.
-    """
-
-    kind: ClassVar[str] = "password-req"
-    cluster_id: str
-    host: str
-    bus_port: int
-    is_refused: bool
-
-
-@value
-class PasswordProof(Message):
-    """Has an HMAC of the two nodes' ids for each password that the sender knows."""
-
-    kind: ClassVar[str] = "password-proof"
-    proofs: tuple[bytes, ...]
-
-
 _PROFILE: Final = record(
     Profile,
     {
@@ -236,9 +212,5 @@ LAYOUTS: Final = {
     ),
     73: Layout(MeetRefused, {"handshake": NODE_ID, "cluster_id": OPTIONAL_ID}, added={"is_unsharded": FLAG}),
     74: Layout(Removed, {"node_id": NODE_ID, "cluster_id": OPTIONAL_ID}),
-    75: Layout(
-        PasswordRequest, {"cluster_id": OPTIONAL_ID, "host": HOST, "bus_port": PORT, "is_refused": FLAG}
-    ),
-    76: Layout(PasswordProof, {"proofs": many(BYTES, PROOFS_MAX)}),
 }
 """These messages by their wire number. codec.py has the numbers of all others."""

@@ -1,12 +1,6 @@
-"""How frames (encoded cluster bus messages) travel over UDP and TCP, with or without encryption.
+"""How frames (encoded cluster bus messages) travel over UDP and TCP.
 
-Numbers are big-endian. On the open bus of release 1.4, a UDP datagram is a bare frame. A TCP link carries
-frames in one direction only:
-
-    bytes
-    8      "STARLNG1"
-    2      the initiator's bus port
-           frames, one after another
+Numbers are big-endian. A TCP link carries frames in one direction only.
 
 With a secret, the initiator of a link first sends
 
@@ -33,18 +27,16 @@ Without a secret, the nodes use their own keys (cluster/node/bus/key_exchange.py
     32     its nonce
     32     its permanent public key
     32     its public key for this handshake
-    1      1 if it knows other members, else 0
+    1      0
 
-A peer with an open bus closes the connection. Any other replies with its own nonce and two keys. The
-initiator then sends
+The peer replies with its own nonce and two keys. The initiator then sends
 
     1      the number of passwords
     16     a proof of each
     16     authentication tag
 
 The peer replies with one of REFUSALS, or with ADMITTED and its own proofs in the same form. If the initiator
-refuses the peer, it sends one of REFUSALS too. Such a node answers "STARLNG1" with REFUSAL, and adds its
-identity if it knows other members.
+refuses the peer, it sends one of REFUSALS too.
 
 After either handshake, the initiator sends records, encrypted and authenticated with a per-link key and
 implicitly numbered:
@@ -78,6 +70,7 @@ from typing import Final
 from starling.protocol.gossip.fields import MalformedFrame
 
 PLAIN_LINK: Final = b"STARLNG1"
+"""Starts a link of the open bus of release 1.4, which is recognized only to say why it is refused."""
 RELAY_LINK: Final = b"STARLNGR"
 """Starts a connection that carries relayed clients instead of frames (cluster/node/standalone/)."""
 ENCRYPTED_LINK: Final = b"STARLNG2"

@@ -42,9 +42,6 @@ could succeed after that, so they are accepted in limited steps. A node that is 
 catches up, because every message carries its sender's epoch.
 """
 
-FIRST_PROBE_NUMBER = 1 << 31
-"""The number of a node's first probe. Release 1.4 answers a lower number without its health and promises."""
-
 
 @value
 class MemberFact:
@@ -924,15 +921,6 @@ class PublishLossAck(Message):
     kind: ClassVar[str] = "publish-loss-ack"
     node_id: str
     number: int
-
-
-@value
-class ShardPublished(Message):
-    """One SPUBLISH message from a client of the sender, for the receiver to deliver to its subscribers."""
-
-    kind: ClassVar[str] = "publishshard"
-    channel: bytes
-    message: bytes
 
 
 @value

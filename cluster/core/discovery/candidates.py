@@ -9,7 +9,7 @@ from starling.cluster.core.autopilot.snapshot import Member
 from starling.cluster.core.discovery.seeds import Seeds
 from starling.cluster.core.effects import Address
 from starling.cluster.core.membership.addresses import is_loopback
-from starling.cluster.core.membership.password_check import PasswordCheck
+from starling.cluster.core.membership.bus_refusals import BusRefusals
 from starling.cluster.core.membership.standing import difference
 from starling.cluster.core.peers import make_node_id
 from starling.cluster.core.state import parts
@@ -42,7 +42,7 @@ class Candidates:
     _env: parts.Environment
     _members: parts.Members
     _seeds: Seeds
-    _password_check: PasswordCheck
+    _refusals: BusRefusals
 
     def __post_init__(self) -> None:
         self._candidates: dict[str, _Candidate] = {}
@@ -110,7 +110,7 @@ class Candidates:
             return self._seeds.problem() or f"no seed belongs to a cluster yet, and {cause}"
         seeds = self._seeds.founding_seeds()
         if reason := next(filter(None, map(self._unfit, seeds.values())), "") or self._seeds.problem():
-            return reason + ", or the nodes' passwords differ" * self._password_check.has_failed
+            return reason + ", or the nodes' passwords differ" * self._refusals.has_failed
         founder = seeds[min(seeds)]
         if founder.sender != self._members.me.node_id:
             return founder.reason or f"waits for seed {founder.seed} to found the cluster"
@@ -119,7 +119,7 @@ class Candidates:
             return f"seed {founder.seed} is contacting the seeds again"
         for node_id, answer in seeds.items():
             if node_id not in self._candidates:
-                problem = "lacks the password of" if self._password_check.has_failed else "has not reached"
+                problem = "lacks the password of" if self._refusals.has_failed else "has not reached"
                 return f"seed {answer.seed} {problem} seed {founder.seed}"
         missing = settings.shape.size - len(self._candidates)
         return f"needs {missing} more node{'s' * (missing > 1)}" if missing > 0 else ""

@@ -37,8 +37,6 @@ from starling.protocol.gossip.discovery import (
     Hello,
     HelloAck,
     MeetRefused,
-    PasswordProof,
-    PasswordRequest,
     Phase,
     Removed,
 )
@@ -50,7 +48,7 @@ WARNING_MS = 15_000
 """A warning about another cluster stands for this long after the last contact."""
 
 _SEEDS_DIFFER = "waits for all seeds to have the same password"
-_MESSAGES = frozenset((Hello, HelloAck, FirstLayout, MeetRefused, Removed, PasswordRequest, PasswordProof))
+_MESSAGES = frozenset((Hello, HelloAck, FirstLayout, MeetRefused, Removed))
 
 
 @dataclass(eq=False, repr=False)
@@ -72,11 +70,11 @@ class Discovery:
 
     def __post_init__(self) -> None:
         self._me, self._settings = self._members.me, self._env.settings
-        self._password_check = self._membership.password_check
+        self._refusals = self._membership.refusals
         self._seeds = Seeds(
             self._env, self._outbox, self._members, self._slot_map, self._management, self._greet
         )
-        self._candidates = Candidates(self._env, self._members, self._seeds, self._password_check)
+        self._candidates = Candidates(self._env, self._members, self._seeds, self._refusals)
         self._founding = Founding(
             self._env, self._outbox, self._members, self._voters, self._local_copy, self._management,
             self._seeds, self._announcer, self._roles, self._start_over,
@@ -96,7 +94,7 @@ class Discovery:
         """What this node waits for until it is in a founded cluster, or ""."""
         if not self._is_searching():
             return ""
-        return self._password_check.refusal or self._reason or "is contacting its seeds"
+        return self._refusals.obstacle or self._reason or "is contacting its seeds"
 
     @property
     def warnings(self) -> tuple[str, ...]:
@@ -246,10 +244,6 @@ class Discovery:
                 self._receive_answer(source, message)
             case FirstLayout() if self._settings.seeds:
                 self._founding.install(message)
-            case PasswordRequest():
-                self._password_check.receive_request(source, message)
-            case PasswordProof():
-                self._password_check.receive_proof(message)
             case MeetRefused():
                 self._membership.receive_refusal(message)
             case Removed() if self._removal.receive(message):
@@ -283,7 +277,7 @@ class Discovery:
             *self._outbox.header(), hello.number, hello.seed, hello.target_host,
             self._seeds.standing(),
             me.hostname, hello.sender in self._members.peers, self._founding.gone,
-            _SEEDS_DIFFER if self._password_check.refusal else self.reason,
+            _SEEDS_DIFFER if self._refusals.obstacle else self.reason,
         )  # fmt: skip
 
     def _receive_answer(self, source: Address, answer: HelloAck) -> None:

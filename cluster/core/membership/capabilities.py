@@ -10,10 +10,9 @@ The previous answer stays in force until the new one arrives. A cluster at rest 
 The answer also carries the address that the member announces to clients (`Peer.client_endpoint`), any
 standalone ports, and the relay key.
 
-A member whose answer shows a release before 1.4 is *refused*, and so is one of 1.4 once the cluster has
-several databases (database_switch.py). Only the query and its answer then pass, in either direction, so both
-sides see a partition, for which their failover rules are made. Nothing of this is saved, because the whole
-cluster may be stopped and upgraded.
+A member whose answer shows a release before OLDEST_RELEASE is *refused*. Only the query and its answer then
+pass, in either direction, so both sides see a partition, for which their failover rules are made. Nothing of
+this is saved, because the whole cluster may be stopped and upgraded.
 """
 
 from __future__ import annotations
@@ -25,8 +24,8 @@ from starling.cluster.core.effects import Address
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.settings import ClientEndpoint, StandalonePorts
 from starling.cluster.core.state import parts
-from starling.cluster.spec.version import LACKS_DATABASES, UNSUPPORTED_RELEASE
-from starling.protocol.gossip.capabilities import DATABASES, is_too_old
+from starling.cluster.spec.version import UNSUPPORTED_RELEASE
+from starling.protocol.gossip.capabilities import is_too_old
 from starling.protocol.gossip.messages import RumorAcks, Rumors
 
 BATCH = 32
@@ -120,25 +119,11 @@ class CapabilityExchange:
         if source[:2] != (peer.host, peer.bus_port):
             self._queries[peer.node_id].seen_at = source
 
-    def review_refusals(self) -> None:
-        for peer in self._members.others:
-            self._review(peer)
-
-    def _review(self, peer: Peer) -> None:
-        if peer.capabilities is None:
-            return
-        lacks_databases = self._env.settings.allows_databases and not peer.supports(DATABASES)
-        if peer.is_refused != (is_too_old(peer.capabilities) or lacks_databases):
-            peer.is_refused = not peer.is_refused
-            self._outbox.save()  # What nodes.conf tells release 1.4 about the members depends on it.
-        if peer.is_refused:
-            self._warn(peer)
-
     def _warn(self, peer: Peer) -> None:
         if self._env.now_ms >= self._next_log_ms:
             self._next_log_ms = self._env.now_ms + LOG_PERIOD_MS
-            reason = UNSUPPORTED_RELEASE if is_too_old(peer.capabilities or 0) else LACKS_DATABASES
-            self._outbox.trace("warning", f"Refusing the node at {peer.client_address}: {reason}")
+            text = f"Refusing the node at {peer.client_address}: {UNSUPPORTED_RELEASE}"
+            self._outbox.trace("warning", text)
 
     def forget(self, node_id: str) -> None:
         self._queries.pop(node_id, None)
@@ -174,7 +159,9 @@ class CapabilityExchange:
             return  # Sent before the member's latest restart. The query is repeated.
         del self._queries[source.node_id]
         source.capabilities = message.capabilities
-        self._review(source)
+        source.is_refused = is_too_old(message.capabilities)
+        if source.is_refused:
+            self._warn(source)
         source.capabilities_valid_until = message.valid_until
         source.standalone_ports = StandalonePorts(
             message.standalone_port,

@@ -1,18 +1,16 @@
 """Lets the clients of a sharded cluster use databases other than 0 once every member has them.
 
-A node of release 1.4 has only database 0, and would lose the other keys as a replica or in a slot migration.
-The switch is saved, and nodes learn of it from each other, so a member that restarts or is down does not
-revert it. From then on, a node of 1.4 is refused (capabilities.py).
+A node with `cluster-databases 1` would lose the other keys as a replica or in a slot migration. The switch is
+saved, and nodes learn of it from each other, so a member that restarts or is down does not revert it.
 """
 
 from __future__ import annotations
 
 from dataclasses import dataclass
 
-from starling.cluster.core.membership.capabilities import CapabilityExchange
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import parts
-from starling.protocol.gossip.capabilities import DATABASES, DATABASES_IN_EFFECT, ONE_DATABASE
+from starling.protocol.gossip.capabilities import DATABASES_IN_EFFECT, ONE_DATABASE, RELEASE_2_0
 
 
 @dataclass(eq=False, repr=False)
@@ -21,7 +19,6 @@ class DatabaseSwitch:
     _outbox: parts.Outbox
     _members: parts.Members
     _slot_map: parts.SlotMap
-    _capabilities: CapabilityExchange
 
     def set(self, *, is_allowed: bool) -> None:
         self._env.settings.allows_databases = is_allowed
@@ -33,16 +30,15 @@ class DatabaseSwitch:
     def waits_for(self) -> list[Peer]:
         """Returns the members that have only database 0, or have yet to answer."""
         peers = self._members.others if self._is_pending() else ()
-        return [peer for peer in peers if not peer.supports(DATABASES) or peer.supports(ONE_DATABASE)]
+        return [peer for peer in peers if not peer.supports(RELEASE_2_0) or peer.supports(ONE_DATABASE)]
 
     def update(self) -> None:
         if not self._is_pending():
             return
         me, others = self._members.me, self._members.others
-        # A node that neither has a role nor knows all shards may yet join a cluster of 1.4.
+        # A node that neither has a role nor knows all shards may yet join a cluster that has only one.
         is_informed = me.is_replica or me.owned or not self._slot_map.uncovered
         is_known = any(peer.supports(DATABASES_IN_EFFECT) for peer in others)
         if is_known or (is_informed and not self.waits_for()):
             self.set(is_allowed=True)
             self._outbox.save(durable=True)
-            self._capabilities.review_refusals()

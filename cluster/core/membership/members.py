@@ -26,7 +26,7 @@ from starling.cluster.core.effects import Address, ClusterEvent, DataDiscarded, 
 from starling.cluster.core.gossip.anti_entropy import AntiEntropy
 from starling.cluster.core.gossip.dissemination import Gossip
 from starling.cluster.core.membership.addresses import Addresses
-from starling.cluster.core.membership.password_check import PasswordCheck
+from starling.cluster.core.membership.bus_refusals import BusRefusals
 from starling.cluster.core.membership.standing import other_kind
 from starling.cluster.core.myself.announce import Announcer
 from starling.cluster.core.myself.roles import Roles
@@ -95,9 +95,7 @@ class Membership:
 
     def __post_init__(self) -> None:
         self._me, self._settings = self._members.me, self._env.settings
-        self.password_check = PasswordCheck(
-            self._env, self._outbox, self._members, self._epochs, self._management
-        )
+        self.refusals = BusRefusals(self._env)
         self._banned: dict[str, int] = {}
         self._next_meet_ms: int | None = None
         self._next_warning_ms = 0
@@ -175,7 +173,7 @@ class Membership:
             if now_ms - peer.handshake_since_ms > timeout_ms:
                 self._members.remove(peer)
                 self._expired[peer.node_id] = _Handshake(peer, now_ms + LATE_WELCOME_MS)
-                if self._settings.unsharded and peer.port and not self.password_check.has_failed:
+                if self._settings.unsharded and peer.port and not self.refusals.has_failed:
                     self._warn(peer.host, peer.bus_port, "it does not answer.")
             else:
                 self._send_meet(peer)
@@ -207,8 +205,6 @@ class Membership:
             return
         if not self._may_join(message):
             self._refuse(source, message)
-            return
-        if not self._is_admitted(source, message):
             return
         if not self._me.host:
             self._addresses.learn(message.target_host)
@@ -252,13 +248,6 @@ class Membership:
             return not (isinstance(message, Meet) and message.is_joining)
         # While a cluster that was formed by hand is getting its id, only some of its members have it.
         return not (theirs and self._management.cluster_id) and self._members.get(message.sender) is not None
-
-    def _is_admitted(self, source: Address, message: Meet | Welcome) -> bool:
-        """The cluster checks the node that joins it, whichever of them has sent the Meet."""
-        is_for_cluster = self._members.primary_ids or (isinstance(message, Meet) and message.is_joining)
-        return not (self._management.cluster_id and is_for_cluster) or self.password_check.admits(
-            source, message
-        )
 
     def _refuse(self, source: Address, message: Meet) -> None:
         host, port = message.member.host or source.host, message.member.bus_port
@@ -313,8 +302,6 @@ class Membership:
             return
         if not self._may_join(message):
             self._give_up(placeholder, message)
-            return
-        if not self._is_admitted(source, message):
             return
         if placeholder.node_id in self._members.peers:
             self._members.remove(placeholder)

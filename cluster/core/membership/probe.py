@@ -41,7 +41,7 @@ from starling.cluster.core.membership.tcp_fallback import TcpFallback
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import parts
 from starling.protocol.gossip.health import DEFAULT_PRIORITY
-from starling.protocol.gossip.messages import FIRST_PROBE_NUMBER, Ack, IndirectAck, Probe, ProbeRequest
+from starling.protocol.gossip.messages import Ack, IndirectAck, Probe, ProbeRequest
 from starling.protocol.values import value
 
 SMALL_CLUSTER = 64
@@ -150,7 +150,7 @@ class Prober:
         self._sample_due_ms = 0
         self._indirect_requests: dict[str, dict[str, int]] = {}
         self._announced: tuple[object, ...] | None = None
-        self.next_number = FIRST_PROBE_NUMBER
+        self.next_number = 1
         self.indirect_ids: set[str] = set()
         """The members whose last ack came through another member. Votes are not relayed like that."""
 
@@ -320,7 +320,7 @@ class Prober:
 
     def _message(self, peer: Peer) -> Probe:
         number = self.next_number
-        self.next_number = number + 1 if number < 0xFFFFFFFF else FIRST_PROBE_NUMBER
+        self.next_number = number % 0xFFFFFFFF + 1
         sender, epoch = self._outbox.header()
         return Probe(
             sender,

@@ -23,7 +23,6 @@ from operator import itemgetter
 
 from starling.cluster.core.admin_commands import Publish
 from starling.cluster.core.data.statistics import GossipStats
-from starling.cluster.core.effects import Deliver
 from starling.cluster.core.gossip.delegation import Arc, split
 from starling.cluster.core.gossip.round_trip import RoundTrip
 from starling.cluster.core.peers import Peer
@@ -288,10 +287,6 @@ class Publishing:
             receiver.dropped[message.origin] = max(end, receiver.dropped.get(message.origin, end))
 
     # Receiving
-
-    def receive_sharded(self, message: bus.ShardPublished) -> None:
-        """Delivers an SPUBLISH from a node of release 1.4 that does not know our capabilities yet."""
-        self._outbox.emit(Deliver(message.channel, message.message, sharded=True))
 
     def receive(self, source: Peer, message: bus.Published) -> None:
         if not self._is_news(source, message.number):

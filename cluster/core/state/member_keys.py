@@ -1,47 +1,35 @@
-"""The public keys by which this node recognizes its members on the bus, and whether the bus is closed."""
+"""The public keys by which this node recognizes its members on the bus."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 
+from starling.cluster.core.peers import Peer
 from starling.cluster.core.state.outbox import Outbox
 from starling.protocol.gossip.envelope import NODE_KEY_BYTES
 
 
 class MemberKeys:
-    """A new node's bus is closed. It is open only if nodes.conf has members but no `busKeys`, as one of
-    release 1.4, or after joining such a cluster (cluster/node/shared/bus_admission.py).
-    """
+    """cluster/node/shared/bus_admission.py decides which keys are stored."""
 
     def __init__(self, outbox: Outbox) -> None:
         self._outbox = outbox
-        self.is_closed = True
         self.by_id: dict[str, bytes] = {}
-        """A key is b"" for a member of the formerly open bus that has yet to present one."""
+        """A key is b"" for a member from a nodes.conf without keys, until it presents one."""
+        self.are_saved = True
+        """False while such a file stays without keys, so that its release can still use its open bus."""
         self._text = ""
 
-    def restore(self, keys: Mapping[str, bytes] | None, *, has_members: bool) -> None:
-        self.is_closed, self.by_id, self._text = keys is not None or not has_members, dict(keys or {}), ""
-
-    def open(self) -> None:
-        self.is_closed, self.by_id = False, {}
-        self._save()
-
-    def close(self, trusted_ids: Iterable[str]) -> None:
-        """The first key that each of `trusted_ids` presents will count as that member's."""
-        self.is_closed, self.by_id = True, dict.fromkeys(trusted_ids, b"")
-        self._save()
+    def restore(self, keys: Mapping[str, bytes] | None, members: Sequence[Peer]) -> None:
+        self.by_id = {each.node_id: b"" for each in members} if keys is None else dict(keys)
+        self.are_saved, self._text = keys is not None or not members, ""
 
     def update(self, keys: Mapping[str, bytes], removed_ids: Iterable[str]) -> None:
         self.by_id.update(keys)
         for node_id in removed_ids:
             del self.by_id[node_id]
-        self._text = ""
+        self.are_saved, self._text = True, ""
         self._outbox.save()  # A new node gets the keys of all members in a burst.
-
-    def _save(self) -> None:
-        self._text = ""
-        self._outbox.save(now=True)
 
     def to_text(self) -> str:
         """The text is cached, because each slot move rewrites nodes.conf."""

@@ -9,7 +9,7 @@ accepted. Two nodes agree on their datagram keys during the handshake of a link 
 is no key yet, the frame is sent over the link that negotiates one; the receiver treats it as a datagram and
 responds with a datagram. With `tls-cluster`, links use mutual TLS and no secret is needed; datagram keys are
 negotiated in the same way. With neither, the nodes authenticate with their own keys, and `Admission` decides
-whom to accept. Plaintext remains only for clusters that may have members of release 1.4.
+whom to accept.
 
 The handshake also names both nodes, and a message for a member is encrypted for that member alone. Otherwise
 whoever controls the network could redirect a vote, or any other answer, to a node for which it was not meant.
@@ -21,12 +21,10 @@ send data to an open port, so input that does not parse is counted, logged at mo
 from __future__ import annotations
 
 from collections.abc import Callable, Container
-from typing import TYPE_CHECKING
 
 from starling.cluster.core.effects import Address
 from starling.cluster.node.bus.admission import Admission
 from starling.cluster.node.bus.links import BusStats, IncomingLink, OutgoingLink
-from starling.cluster.node.bus.plaintext import PlaintextTrials
 from starling.cluster.node.runtime.log import Log, Throttle
 from starling.cluster.node.world import DatagramPort, Endpoint, Link, Listener, World
 from starling.cluster.server.host import BusLink
@@ -43,15 +41,13 @@ from starling.protocol.gossip.envelope import (
     DATAGRAM_FALLBACK,
     ENCRYPTED_DATAGRAM,
     KEY_ID_END,
+    PLAIN_LINK,
     UNKNOWN_KEY,
     AuthenticationFailed,
     identity_of,
     may_deliver,
 )
 from starling.protocol.gossip.messages import Message, Probe, Rumors, UnknownMessage
-
-if TYPE_CHECKING:
-    from starling.cluster.node.bus.keyring import KeyRing
 
 LINK_IDLE_MS = 15_000
 LINK_STALL_MS = 2000
@@ -87,9 +83,6 @@ MISMATCH_LOG_PERIOD_MS = 300_000
 most MISMATCHES_MAX peers.
 """
 
-CALL_BACK_LINKS_MAX = 256
-"""A node with this many outgoing links opens none to a sender of plaintext, whose address may be forged."""
-
 _FOR_ANY_NODE = (Probe, Rumors)
 """The messages that may go to whichever node has a member's address now. They mean the same to every node,
 and let a wiped or moved node find the sender.
@@ -109,17 +102,15 @@ class Bus:
         on_refused: Callable[[Address], None] = lambda _: None,
         accept_relay: Callable[[], Endpoint | None] = lambda: None,
     ) -> None:
+        from starling.cluster.node.bus.keyring import KeyRing  # Only a cluster node imports `cryptography`.
+
         self.stats = BusStats()
         self.port = 0
         self.sendbuf_limit = 0
         """The value of cluster-link-sendbuf-limit; 0 means no limit."""
-        self.keyring: KeyRing | None = None
-        """The `cluster-secret` values and the encryption keys for UDP datagrams, or None if the bus is not
-        encrypted.
-        """
+        self.keyring = KeyRing(world.secret)
         self.admission: Admission | None = None
-        """Without it, a bus that has no secret is open."""
-        self._trials = PlaintextTrials(world.now_ms, lambda: bool(self.admission and self.admission.is_empty))
+        """Without it, a bus that has no secret accepts no peer."""
         self.on_refused = on_refused
         """Called when nothing listens at the address to which a link was opened."""
         self._accept_relay = accept_relay
@@ -138,8 +129,6 @@ class Bus:
         self._incoming: dict[IncomingLink, None] = {}
         self._handshaking: dict[IncomingLink, None] = {}
         world.expendable.append(self._handshaking)
-        self._quiet_until_ms = 0
-        """Just after the bus has closed, the members' last plaintext is no sign of a wrong setting."""
         self._mismatched: set[tuple[str, int]] = set()
         self._mismatched_since_ms = world.now_ms()
         self._notices = 0
@@ -171,12 +160,10 @@ class Bus:
         """Sets the id that this node gives in handshakes. Links and keys of a former id are discarded."""
         if node_id != self._node_id:
             self._node_id = node_id
-            if self.keyring is not None:
-                self.keyring.identity = identity_of(node_id)
-                self.reauthenticate()
+            self.keyring.identity = identity_of(node_id)
+            self.reauthenticate()
 
     def set_admission(self, admission: Admission) -> None:
-        """Takes effect with the next set_secrets()."""
         self.admission = admission
 
     def set_sendbuf_limit(self, limit_bytes: int) -> None:
@@ -200,59 +187,22 @@ class Bus:
         secrets = tuple(text.encode(errors="surrogateescape") for text in secret_texts)
         if by_tls and not secrets:
             secrets = (b"",)
-        uses_keys = not secrets and self.admission is not None and self.admission.is_closed
-        if uses_keys and self._uses_keys:
+        if secrets == self.keyring.secrets:
             return
-        if uses_keys and self.keyring is None and self._listeners:
-            self._quiet_until_ms = self.now_ms() + HANDSHAKE_TIMEOUT_MS
-        if uses_keys or self._uses_keys:
-            self.keyring = None
-            self._trials.clear()
-            for each in self._links():
-                each.close()
-        if not (secrets or uses_keys):
-            self.keyring = None
-        elif self.keyring is None:
-            from starling.cluster.node.bus.keyring import KeyRing
-
-            self.keyring = KeyRing(self._world.secret)
-            self.keyring.identity = identity_of(self._node_id)
-        if self.keyring is not None:
-            self.keyring.set_secrets(secrets)
-        accepted = secrets or (None,)
-        for link in [link for link in self._outgoing.values() if link.secret != accepted[0]]:
+        self.keyring.set_secrets(secrets)
+        for link in [link for link in self._outgoing.values() if link.secret not in secrets[:1]]:
             link.close()
-        for incoming in [link for link in self._incoming if link.secret not in accepted]:
-            incoming.abort()
+        for incoming in (*self._incoming, *self._handshaking):
+            if incoming.secret not in secrets:
+                incoming.abort()
         self._mismatched.clear()
-
-    @property
-    def _uses_keys(self) -> bool:
-        return self.keyring is not None and not self.keyring.secrets
 
     def revoke(self, credentials: Container[bytes]) -> None:
         """Makes the peers with these credentials repeat their key exchange."""
-        if self.keyring is not None:
-            self.keyring.keep_keys(lambda each: each not in credentials)
+        self.keyring.keep_keys(lambda each: each not in credentials)
         for link in self._links():
             if link.secret is not None and link.secret in credentials:
                 link.abort()
-
-    def keyring_for(self, to: Address) -> KeyRing | None:
-        return None if self._trials.has_address(to) else self.keyring
-
-    def takes_plaintext(self, host: str) -> bool:
-        return self.keyring is None or self._trials.has_host(host)
-
-    def ignored_handshake(self, to: Address) -> None:
-        self._trials.start(to)
-
-    def plaintext_refused(self, source: Address) -> None:
-        """A call back starts a trial of plaintext only if the sender really has an open bus."""
-        if not (self._uses_keys and self.admission and self.admission.calls_back(source.host)):
-            self.secret_mismatch(source)
-        elif len(self._outgoing) < CALL_BACK_LINKS_MAX:
-            self._link_to(Address(source.host, source.port), b"")
 
     def refused(self, peer: Address, verdict: bytes, *, is_ours: bool) -> None:
         self.stats.unauthenticated += is_ours
@@ -266,8 +216,7 @@ class Bus:
         """
         for link in self._links():
             link.abort()
-        if self.keyring is not None:
-            self.keyring.forget_keys()
+        self.keyring.forget_keys()
 
     def close_links(self, host: str, port: int, *, to: bool, from_: bool) -> None:
         """Closes the TCP connections to the peer if `to` is set, and those from it if `from_` is set."""
@@ -317,8 +266,7 @@ class Bus:
         """Sends a message or drops it, but never raises. `receiver` is the intended member's id, if any."""
         frame = encode(message)
         self.stats.kind_bytes_sent[message.kind] += len(frame)
-        keyring = self.keyring_for(to)
-        expected = identity_of(receiver) if keyring is not None else b""
+        expected = identity_of(receiver)
         only = b"" if not expected or isinstance(message, _FOR_ANY_NODE) else expected
         datagrams = None
         if len(frame) <= DATAGRAM_BYTES_MAX and not reliable:
@@ -326,7 +274,7 @@ class Bus:
         if datagrams is None:
             self._link_to(to, only).send(frame, 0, only)
             return
-        data = frame if keyring is None else keyring.encrypt(to[:2], frame, expected, only=bool(only))
+        data = self.keyring.encrypt(to[:2], frame, expected, only=bool(only))
         if data is None:
             self._send_for_key(to, frame, only)
         else:
@@ -344,8 +292,7 @@ class Bus:
         peer is therefore closed and replaced. A node has no UDP key for itself, and keeps that connection.
         """
         link = self._link_to(to, receiver)
-        is_to_me = self.keyring is not None and self.keyring.is_me(link.identity)
-        if link.is_ready and may_deliver(receiver, link.identity) and not is_to_me:
+        if link.is_ready and may_deliver(receiver, link.identity) and not self.keyring.is_me(link.identity):
             link.close()
         self._link_to(to, receiver).send(frame, DATAGRAM_FALLBACK, receiver)
 
@@ -369,8 +316,6 @@ class Bus:
                 link.close()
             elif not link.is_ready and now_ms - link.opened_ms > HANDSHAKE_TIMEOUT_MS:
                 link.abort()
-        for peer in self._trials.take_expired():
-            self.close_links(*peer, to=True, from_=True)
         self._notices = 0
         if now_ms - self._mismatched_since_ms > MISMATCH_LOG_PERIOD_MS:
             self._mismatched_since_ms = now_ms
@@ -424,26 +369,22 @@ class Bus:
     def _datagram(self, data: bytes, host: str, port: int) -> None:
         self.stats.datagrams_received += 1
         self.stats.bytes_received += len(data)
-        keyring = None if data.startswith(MAGIC) and self.takes_plaintext(host) else self.keyring
-        frame = data if keyring is None else self._decrypt(keyring, data, host, port)
+        frame = self._decrypt(data, host, port)
         if frame is None:
             return
         source = Address(host, port)
         try:
             message = decode(frame)
         except MalformedFrame as error:
-            if frame[: len(ENCRYPTED_DATAGRAM)] == ENCRYPTED_DATAGRAM:
-                self.secret_mismatch(source)
-            else:
-                self.malformed(source, error)
+            self.malformed(source, error)
         else:
-            self.received(source, message, len(frame), is_plain=keyring is None)
+            self.received(source, message, len(frame))
 
-    def _decrypt(self, keyring: KeyRing, data: bytes, host: str, port: int) -> bytes | None:
+    def _decrypt(self, data: bytes, host: str, port: int) -> bytes | None:
         """Decrypts a received UDP datagram and returns the encoded message in it. Returns None if it fails
         authentication, or is a peer's request to negotiate a new encryption key.
         """
-        start = data[: len(ENCRYPTED_DATAGRAM)]
+        keyring, start = self.keyring, data[: len(ENCRYPTED_DATAGRAM)]
         if start == ENCRYPTED_DATAGRAM:
             keys = keyring.find(data)
             if keys is not None and (frame := keys.decrypt(data)) is not None:
@@ -457,7 +398,7 @@ class Bus:
                 self._send_for_key(Address(*lost.to), lost.frame, lost.receiver)
                 return None
         elif start == MAGIC:
-            self.plaintext_refused(Address(host, port))
+            self.refused(Address(host, port), PLAIN_LINK, is_ours=True)
             return None
         self.stats.unauthenticated += 1
         return None
@@ -476,16 +417,14 @@ class Bus:
         if datagrams is not None:
             self._send_datagram(datagrams, UNKNOWN_KEY + data[len(ENCRYPTED_DATAGRAM) : KEY_ID_END], source)
 
-    def received(
-        self, source: Address, message: Message, size_bytes: int = 0, *, is_plain: bool = False
-    ) -> None:
+    def received(self, source: Address, message: Message, size_bytes: int = 0) -> None:
         self.stats.kind_bytes_received[message.kind] += size_bytes or encoded_bytes(message)
         if isinstance(message, UnknownMessage):
             self.stats.frames_skipped += 1
-        elif not is_plain or self.takes_plaintext(source.host):
+        else:
             self._receive(source, message)
             if self.admission is not None:
-                self.admission.message_handled(is_plain=is_plain)
+                self.admission.message_handled()
 
     def hand_to_relay(self, link: Link) -> bool:
         endpoint = self._accept_relay()
@@ -512,23 +451,16 @@ class Bus:
 
     def secret_mismatch(self, source: Address) -> None:
         self.stats.unauthenticated += 1
-        self._trials.end(source)  # A proxy has closed the link while the peer was not listening yet.
-        if self.now_ms() < self._quiet_until_ms:
-            return
         if source[:2] in self._mismatched or len(self._mismatched) >= MISMATCHES_MAX:
             return
         self._mismatched.add(source[:2])
         what = "a cluster-secret or tls-cluster, and this node has neither"
-        advice = "Give all nodes of the cluster the same cluster-secret and tls-cluster."
-        if self._uses_keys:
-            what = "a cluster-secret, tls-cluster or the open bus of release 1.4, unlike this node"
-            advice = "Give all nodes the same cluster-secret and tls-cluster, or upgrade a node of 1.4."
-        elif self.keyring is not None:
+        if self.keyring.secrets:
             what = "a different or missing cluster-secret or tls-cluster setting"
         self._log(
             "warning",
             f"The node at cluster bus {source.host}:{source.port} has {what}, so the two cannot communicate. "
-            + advice,
+            "Give all nodes of the cluster the same cluster-secret and tls-cluster.",
         )
 
 

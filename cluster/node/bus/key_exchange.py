@@ -101,7 +101,7 @@ class KeyExchange:
 
     def _as_opener(self, bus_port: int) -> _Steps:
         preface = KEYED_LINK + bus_port.to_bytes(2, "big")
-        hello = preface + self._introduction + bytes((self._admission.has_members,))
+        hello = preface + self._introduction + bytes(1)
         self._write(hello)
         theirs = yield _INTRODUCTION_BYTES
         self._agree(theirs, hello + theirs, is_opener=True)

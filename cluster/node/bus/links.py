@@ -1,8 +1,7 @@
 """The TCP connections (links) of the cluster bus. Each carries messages one way; see
 protocol/gossip/envelope.py for the wire format.
 
-Anyone can connect. The peer counts as unauthenticated until its first message has arrived and, unless the
-bus is open, has been decrypted.
+Anyone can connect. The peer counts as unauthenticated until its first message has been decrypted.
 """
 
 from __future__ import annotations
@@ -15,7 +14,7 @@ from typing import TYPE_CHECKING, Protocol
 from starling.cluster.core.effects import Address
 from starling.cluster.node.bus.admission import Admission
 from starling.cluster.node.world import REFUSED, TLS_FAILED, Link
-from starling.protocol.gossip.codec import MalformedFrame, StreamDecoder, decode
+from starling.protocol.gossip.codec import MalformedFrame, decode
 from starling.protocol.gossip.envelope import (
     DATAGRAM_FALLBACK,
     ENCRYPTED_LINK,
@@ -28,7 +27,6 @@ from starling.protocol.gossip.envelope import (
     REFUSALS,
     RELAY_LINK,
     RESPONSE_BYTES,
-    identity_in,
     may_deliver,
 )
 from starling.protocol.gossip.messages import Message
@@ -90,26 +88,16 @@ class LinkHost(Protocol):
     stats: BusStats
     port: int
     sendbuf_limit: int
-    keyring: KeyRing | None
+    keyring: KeyRing
     admission: Admission | None
     on_refused: Callable[[Address], None]
 
     def now_ms(self) -> int: ...
 
-    def received(self, source: Address, message: Message, *, is_plain: bool = False) -> None: ...
-
-    def keyring_for(self, to: Address) -> KeyRing | None:
-        """Returns None if the node at this address is sent plaintext."""
-
-    def takes_plaintext(self, host: str) -> bool: ...
-
-    def ignored_handshake(self, to: Address) -> None:
-        """Reports that a peer has closed a link instead of exchanging keys, as one with an open bus does."""
-
-    def plaintext_refused(self, source: Address) -> None: ...
+    def received(self, source: Address, message: Message) -> None: ...
 
     def refused(self, peer: Address, verdict: bytes, *, is_ours: bool) -> None:
-        """Reports a key exchange that has ended with one of REFUSALS."""
+        """Reports a key exchange that has ended with one of REFUSALS, or plaintext as PLAIN_LINK."""
 
     def malformed(self, source: Address, error: MalformedFrame) -> None: ...
 
@@ -141,8 +129,8 @@ class OutgoingLink:
         self.identity = b""
         """The node that has accepted the link, if the handshake names it."""
         self._host = host
-        self._keyring = keyring = host.keyring_for(to)
-        self._handshake = keyring.start_handshake(host.port) if keyring and keyring.secrets else None
+        self._keyring = keyring = host.keyring
+        self._handshake = keyring.start_handshake(host.port) if keyring.secrets else None
         self._exchange: KeyExchange | None = None
         self.secret = self._handshake.secret if self._handshake is not None else None
         """The `cluster-secret` value in use, or the peer's credential after a key exchange."""
@@ -191,11 +179,9 @@ class OutgoingLink:
             link.abort()
         elif self._handshake is not None:
             self._write(self._handshake.hello)
-        elif self._keyring is not None and self._host.admission is not None:
+        elif self._host.admission is not None:
             self._exchange = self._keyring.exchange(self._host.admission, link.peer_address[0], self._write)
             self._exchange.open(self._host.port)
-        else:
-            self._begin(PLAIN_LINK + self._host.port.to_bytes(2, "big"))
 
     def received(self, data: bytes) -> None:
         """Verifies the peer's handshake response and then sends the queued messages. Any other input closes
@@ -205,7 +191,7 @@ class OutgoingLink:
             return
         self._response += data
         if self._response[: len(REFUSAL)] == REFUSAL:
-            self._refused_by(self._response[len(REFUSAL) :])
+            self._host.secret_mismatch(self.to)
         elif self._handshake is not None and not self.is_ready:
             if len(self._response) < RESPONSE_BYTES:
                 return
@@ -217,11 +203,6 @@ class OutgoingLink:
             return
         self.abort()
 
-    def _refused_by(self, identity: bytes) -> None:
-        admission = self._host.admission
-        if not (self._host.keyring is None and admission is not None and admission.closed_by(identity)):
-            self._host.secret_mismatch(self.to)
-
     def _continue_exchange(self, exchange: KeyExchange, data: bytes) -> None:
         try:
             outcome = exchange.feed(data)
@@ -231,7 +212,7 @@ class OutgoingLink:
             return
         if outcome is None:
             return
-        if outcome.agreed is None or self._keyring is None:
+        if outcome.agreed is None:
             self._host.refused(self.to, outcome.verdict, is_ours=outcome.is_ours)
             self.close()
         else:
@@ -241,34 +222,29 @@ class OutgoingLink:
 
     def _begin_encrypted(self, encryptor: RecordEncryptor, keys: DatagramKeys) -> None:
         self._encryptor, self.identity = encryptor, keys.identity
-        if self._keyring is not None:
-            self._keyring.install(keys)
-            self._keyring.found_at(self.to[:2], keys.identity)
-        self._begin(b"")
+        self._keyring.install(keys)
+        self._keyring.found_at(self.to[:2], keys.identity)
+        self.is_ready = True
+        records = b"".join(self._wrapped(*each) for each in self._queue)
+        # The peer keeps the new datagram keys only if it gets a record.
+        self._write(records or self._wrapped(b"", 0, b""))
+        self._queue.clear()
+        self._queued_bytes = 0
 
     def closed(self, reason: str) -> None:
         # A peer that rejects our certificate may do so after the link already looks connected here.
         if not self.is_ready and reason.startswith(TLS_FAILED):
             self._host.tls_failed(reason, self.to)
-        if self._exchange is not None and not (self._response or self._ended):
-            self._host.ignored_handshake(self.to)
         self._unregister()
         if reason == REFUSED:
             self._host.on_refused(self.to)
-
-    def _begin(self, first: bytes) -> None:
-        self.is_ready = True
-        records = b"".join(self._wrapped(*each) for each in self._queue)
-        # The peer keeps the new datagram keys only if it gets a record.
-        self._write(first + (records or self._wrapped(b"", 0, b"")))
-        self._queue.clear()
-        self._queued_bytes = 0
 
     def _wrapped(self, frame: bytes, kind: int, receiver: bytes) -> bytes:
         if not may_deliver(receiver, self.identity):
             self._host.stats.frames_misdirected += 1
             return b""
-        return frame if self._encryptor is None else self._encryptor.encrypt(kind, frame)
+        assert self._encryptor is not None
+        return self._encryptor.encrypt(kind, frame)
 
     def _write(self, data: bytes) -> None:
         if self._link is not None and data:
@@ -295,7 +271,6 @@ class IncomingLink:
         self._link: Link | None = None
         self._peer = Address("", 0)
         self._hello = b""
-        self._frames: StreamDecoder | None = None
         self._exchange: KeyExchange | None = None
         self._accepted: IncomingHandshake | None = None
 
@@ -323,7 +298,7 @@ class IncomingLink:
         try:
             if self._exchange is not None and self.source is None:
                 data = self._continue_exchange(self._exchange, self._link, data)
-            elif self._frames is None and self._accepted is None:
+            elif self._accepted is None:
                 self._hello += data
                 data = self._parse_hello(self._link)
             messages = self._messages(data) if data else []
@@ -337,7 +312,7 @@ class IncomingLink:
             if not self.refused:
                 self.sender = message.sender
                 self._host.stats.link_frames_received += 1
-                self._host.received(source, message, is_plain=self._accepted is None)
+                self._host.received(source, message)
 
     def state(self) -> tuple[int, int]:
         """Returns the link's creation time and its number of unsent bytes."""
@@ -347,7 +322,7 @@ class IncomingLink:
         if self._link is None and reason:
             self._host.tls_failed(reason)
         self.refused = True
-        if self._accepted is not None and self.source is None and self._host.keyring is not None:
+        if self._accepted is not None and self.source is None:
             self._host.keyring.drop(self._accepted.keys)
         self._host.ended(self)
 
@@ -381,13 +356,10 @@ class IncomingLink:
         port = int.from_bytes(hello[len(PLAIN_LINK) : PREFACE_BYTES], "big")
         self._peer = Address(link.peer_address[0], port, by_link=True)
         keyring = self._host.keyring
-        if magic == PLAIN_LINK and self._host.takes_plaintext(self._peer.host):
-            self._frames = StreamDecoder()
-            return hello[PREFACE_BYTES:]
-        if magic == KEYED_LINK and self._host.admission is not None and not (keyring and keyring.secrets):
+        if magic == KEYED_LINK and self._host.admission is not None and not keyring.secrets:
             if len(hello) >= KEYED_HELLO_BYTES:
                 self._begin_exchange(self._host.admission, link)
-        elif magic != ENCRYPTED_LINK or keyring is None or not keyring.secrets:
+        elif magic != ENCRYPTED_LINK or not keyring.secrets:
             self._refuse(link)
         elif len(hello) >= HELLO_BYTES:
             self._accepted = keyring.accept(hello[:HELLO_BYTES])
@@ -406,13 +378,8 @@ class IncomingLink:
 
         if len(self._hello) > KEYED_HELLO_BYTES:
             raise MalformedFrame("data before the end of the handshake")
-        if self._host.keyring is None:
-            if self._hello[-1]:
-                admission.closed_by(identity_in(self._hello[PREFACE_BYTES:]))
-            self.abort()
-        else:
-            self._exchange = self._host.keyring.exchange(admission, self._peer.host, write)
-            self._exchange.accept(self._hello)
+        self._exchange = self._host.keyring.exchange(admission, self._peer.host, write)
+        self._exchange.accept(self._hello)
 
     def _continue_exchange(self, exchange: KeyExchange, link: Link, data: bytes) -> bytes:
         """Returns the bytes that follow the handshake."""
@@ -422,7 +389,7 @@ class IncomingLink:
             self._host.refused(self._peer, data, is_ours=False)
             self.abort()
         elif (outcome := exchange.feed(data)) is not None:
-            if outcome.agreed is not None and self._host.keyring is not None:
+            if outcome.agreed is not None:
                 peer, keys = outcome.agreed
                 self._accepted = self._host.keyring.accepted(peer.credential, peer.identity, keys)
                 return exchange.unread
@@ -432,32 +399,22 @@ class IncomingLink:
         return b""
 
     def _refuse(self, link: Link) -> None:
-        answer, keyring, admission = REFUSAL, self._host.keyring, self._host.admission
         if self._hello.startswith(PLAIN_LINK):
-            self._host.plaintext_refused(self._peer)
-            if keyring and not keyring.secrets and admission and admission.has_members:
-                answer += keyring.identity  # The peer may be a member that has missed the closing.
+            self._host.refused(self._peer, PLAIN_LINK, is_ours=True)
         else:
             self._host.secret_mismatch(self._peer)
         self.refused = True
-        self._host.stats.bytes_sent += len(answer)
-        link.write(answer)
+        self._host.stats.bytes_sent += len(REFUSAL)
+        link.write(REFUSAL)
         link.close()
 
-    def _finish_handshake(self) -> None:
-        self.source = self._peer
-        self._host.handshake_done(self)
-
     def _messages(self, data: bytes) -> list[tuple[Address, Message]]:
-        if self._accepted is None:
-            messages = self._frames.feed(data) if self._frames else []
-            if messages and self.source is None:
-                self._finish_handshake()
-            return [(self._peer, message) for message in messages]
+        assert self._accepted is not None
         records = self._accepted.records.feed(data)
-        if records and self.source is None and self._host.keyring is not None:
+        if records and self.source is None:
             self._host.keyring.install(self._accepted.keys)
-            self._finish_handshake()
+            self.source = self._peer
+            self._host.handshake_done(self)
         return [
             (self._peer._replace(by_link=kind != DATAGRAM_FALLBACK), decode(frame))
             for kind, frame in records

@@ -17,7 +17,6 @@ from starling.protocol.gossip.messages import (
     Probe,
     Published,
     Rumors,
-    ShardPublished,
     Update,
     Vote,
     VoteRequest,
@@ -34,7 +33,6 @@ KINDS: Final[dict[int, tuple[type[Message], ...]]] = {
     6: (Vote,),
     7: (Update,),
     8: (PauseRequest,),  # MFSTART
-    10: (ShardPublished,),
 }
 
 

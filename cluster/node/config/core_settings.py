@@ -16,7 +16,7 @@ def update_settings(settings: Settings, options: ServerOptions, bus_port: int) -
     settings.replica_validity_factor = options.cluster_replica_validity_factor
     settings.allow_replica_migration = options.cluster_allow_replica_migration
     settings.fast_failover = options.cluster_fast_failover
-    settings.set_write_acks(options.cluster_write_acks)
+    settings.write_acks = options.cluster_write_acks
     settings.migration_barrier = options.cluster_migration_barrier
     settings.sick_failover = options.cluster_sick_failover
     settings.disk_failover = options.cluster_sick_failover or options.fsyncs_always()

@@ -44,12 +44,6 @@ def health_metrics(server: Server, fields: Mapping[str, object]) -> Iterator[tup
 def _copy_metrics(fields: Mapping[str, object], *, gets_writes: bool) -> Iterator[tuple[str, str, Values]]:
     is_alone = gets_writes and fields.get("write_acks") == "auto" and not fields.get("cluster_in_sync_ids")
     yield "starling_only_in_sync_copy", "1 while this primary has no in-sync replica", [({}, int(is_alone))]
-    awaited = str(fields.get("cluster_write_acks_waits_for", "")).replace(",", " ").split()
-    yield (
-        "starling_write_acks_awaited_members",
-        "Members that must be upgraded before cluster-write-acks auto takes effect",
-        [({}, len(awaited))],
-    )
     age_s = float(str(fields.get("cluster_lost_writes_age_ms", "inf"))) / 1000
     yield "starling_lost_writes_age_seconds", "Time since this shard may have lost writes", [({}, age_s)]
 

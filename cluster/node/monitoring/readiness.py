@@ -25,6 +25,8 @@ def why_not_ready(server: Server) -> str:
         return f"it is sick: {server.sickness}"
     if core is not None and (reason := core.discovery.reason):
         return f"it has not joined a cluster: {reason}"
+    if core is not None and core.upgrade_obstacle:
+        return f"it {core.upgrade_obstacle}"
     if core is not None and not (core.members.others or core.me.owned):
         return "it has not joined a cluster"
     if core is not None and core.is_ok and not core.shared.is_current:

@@ -18,12 +18,9 @@ def succession_fields(server: Server, core: Core, now_ms: int) -> dict[str, str 
     else:
         replicas = server.primary_side.replicas
         fields["cluster_in_sync_ids"] = " ".join(sorted(_in_sync_ids(core, replicas, now_ms)))
-    if old := core.auto_acks_wait_for:
-        fields["cluster_write_acks_waits_for"] = ",".join(sorted(peer.client_address for peer in old))
     if old := core.databases_wait_for:
         fields["cluster_databases_waits_for"] = ",".join(sorted(peer.client_address for peer in old))
-    if core.member_keys.is_closed:
-        fields["cluster_bus_closed"] = 1
+    fields["cluster_bus_closed"] = 1  # The tools of 2.0 would otherwise report an open bus.
     if core.local_copy.lost_writes_ms is not None:
         fields["cluster_lost_writes_age_ms"] = now_ms - core.local_copy.lost_writes_ms
     if core.indirect_ids:

@@ -201,7 +201,7 @@ class DataFiles:
             # Only the file time shows a copy of the last snapshot, unless all files have been touched.
             is_touched = changed_ns != seen.changed_ns and times_ns[0] == seen.base_changed_ns
             return is_touched and changed_ns > max(times_ns)
-        # The owner file lags after a crash, and after a return to release 1.4.
+        # The owner file lags after a crash, and if release 1.4 has used the files since.
         if seen.sequence < self._folder.manifest.base_sequence and changed_ns < times_ns[0]:
             return False  # The file was here before the last rewrite.
         is_later = (record.sequence, record.size_bytes) >= (seen.sequence, seen.size_bytes)

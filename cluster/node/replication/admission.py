@@ -12,7 +12,7 @@ from starling.cluster.node.replication.host import ReplicaHost
 from starling.cluster.node.replication.sync_sharing import is_server
 from starling.cluster.replication.primary import Replica
 from starling.cluster.server.server import Server
-from starling.cluster.spec.version import LACKS_DATABASES, UNSUPPORTED_RELEASE
+from starling.cluster.spec.version import UNSUPPORTED_RELEASE
 from starling.protocol.data_state import DataState
 from starling.protocol.gossip import slotset
 from starling.protocol.position import Content, DataReport, Position
@@ -28,13 +28,12 @@ def unsupported_release(host: ReplicaHost, replica: Replica, psync_id: str) -> b
     core = host.server.core
     is_starling = replica.node_id or replica.rdb_version == versions.STARLING
     is_too_old = is_starling and is_server(replica) and DATA_FEATURES & ~replica.features
-    peer = core.members.get(replica.node_id) if core is not None and core.settings.allows_databases else None
+    peer = core.members.get(replica.node_id) if core is not None else None
     if not (is_too_old or (peer is not None and peer.is_refused)):
         return b""
     if not wrong_primary(core, replica):
         older_data(host, replica, psync_id)  # A restarted primary must still learn who has the newest data.
-    why = UNSUPPORTED_RELEASE if is_too_old else LACKS_DATABASES
-    reason = f"Refusing the replica at {replica.address}: {why}"
+    reason = f"Refusing the replica at {replica.address}: {UNSUPPORTED_RELEASE}"
     host.clients.log_throttled("warning", reason)
     return b"NOMASTERLINK " + reason.encode()
 

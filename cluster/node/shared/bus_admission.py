@@ -4,8 +4,8 @@ A node admits a member that proves the key stored for it, and any other peer onl
 valid password, or by protected mode if there is none. Both ends of a link apply this rule. A peer's key is
 stored once it is a member, so no later change of passwords separates two members or keeps one from returning.
 
-A cluster of release 1.4 keeps its open bus until every member is upgraded, because a node may return to 1.4
-until then. Each node then stores the first key that each of those members presents.
+A nodes.conf of Redis, or of a release before 2.0, has no keys. The first key that each of its members
+presents is stored.
 """
 
 from __future__ import annotations
@@ -15,24 +15,22 @@ from typing import Final
 
 from starling.cluster.core.core import Core
 from starling.cluster.core.effects import Address
-from starling.cluster.core.membership.password_check import LACKS_PASSWORD
 from starling.cluster.node.bus.admission import Applicant
 from starling.cluster.node.bus.bus import Bus
 from starling.cluster.node.clients.addresses import is_local
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.shared.join_passwords import JoinPasswords
 from starling.cluster.node.shared.node_key import KEY_SUFFIX, load_node_key
-from starling.cluster.node.shared.refusal_log import RefusalLog
-from starling.cluster.node.standalone.port import StandalonePort
+from starling.cluster.node.shared.refusal_log import NEEDED_PASSWORD, RefusalLog
 from starling.cluster.node.world import World
 from starling.cluster.server.server import Server
-from starling.protocol.gossip.capabilities import CLOSED_BUS
 from starling.protocol.gossip.envelope import (
     ADMITTED,
     NEEDS_PASSWORD,
     NEEDS_TLS,
     NOT_LOCAL,
     NOT_YET,
+    PLAIN_LINK,
     identity_of,
 )
 
@@ -40,7 +38,8 @@ GUESTS_MAX: Final = 4096
 
 _PROTECTED: Final = "protected mode. Give all nodes the same password, or set protected-mode no"
 _JOIN_OBSTACLES: Final = {
-    (NEEDS_PASSWORD, False): LACKS_PASSWORD,
+    (PLAIN_LINK, True): "refuses the open bus of release 1.4, which its cluster still uses",
+    (NEEDS_PASSWORD, False): f"is refused, and needs {NEEDED_PASSWORD}",
     (NOT_LOCAL, False): f"is refused by a node in {_PROTECTED}",
     (NOT_LOCAL, True): f"refuses other hosts in {_PROTECTED}",
     (NEEDS_TLS, False): "is refused by a node that requires certificates. Set tls-cluster yes on all nodes",
@@ -62,13 +61,12 @@ class BusAdmission:
         core: Core,
         bus: Bus,
         passwords: JoinPasswords,
-        standalone: StandalonePort,
         settle: Callable[[], None],
     ) -> None:
         from starling.cluster.node.bus.key_exchange import public_key_of
 
         self._world, self._log, self._server, self._core, self._bus = world, log, server, core, bus
-        self._passwords, self._standalone, self._settle = passwords, standalone, settle
+        self._passwords, self._settle = passwords, settle
         self._keys = core.member_keys
         self.private_key = load_node_key(world, log, server.options.cluster_config_file + KEY_SUFFIX)
         self._public_key = public_key_of(self.private_key)
@@ -78,19 +76,10 @@ class BusAdmission:
         self._listed_ids: tuple[str, ...] = ()
         self._ids_by_identity: dict[bytes, str] = {}
         self._checked_ids: tuple[str, ...] = ()
-        self._must_close = self._is_tick_due = False
+        self._is_tick_due = False
 
-    @property
-    def has_members(self) -> bool:
-        return bool(self._core.members.others)
-
-    @property
-    def is_empty(self) -> bool:
-        return not (self.has_members or self._core.me.claims or self._server.stored_count())
-
-    @property
-    def is_closed(self) -> bool:
-        return self._keys.is_closed
+    def _is_empty(self) -> bool:
+        return not (self._core.members.others or self._core.me.claims or self._server.stored_count())
 
     def password_hashes(self) -> list[bytes]:
         return list(dict.fromkeys((*self._passwords.known(), *self._passwords.valid())))
@@ -109,7 +98,9 @@ class BusAdmission:
             applicant = applicant._replace(is_dialed=True)  # Its answers come on a link of its own.
         # A node that has just joined must reach the members in order to catch up.
         valid = self._passwords.valid() if node_id and stored is None else self._valid_hashes()
-        verdict = ADMITTED if stored == b"" else self._judge_as_client(applicant, valid)
+        # A member that is known to be down may never return, so its id must not replace a password for good.
+        is_awaited = stored == b"" and not (valid and self._core.peers[node_id].failed)
+        verdict = ADMITTED if is_awaited else self._judge_as_client(applicant, valid)
         if verdict == ADMITTED:
             self._guests[applicant.credential] = applicant
             if node_id:
@@ -122,7 +113,7 @@ class BusAdmission:
 
     def _judge_as_client(self, applicant: Applicant, valid: list[bytes] | None) -> bytes:
         # An empty node knows the cluster that it asks to join only by the passwords that it was given for it.
-        if applicant.is_dialed and applicant.proven and self.is_empty:
+        if applicant.is_dialed and applicant.proven and self._is_empty():
             return ADMITTED
         if valid is None:
             return NOT_YET
@@ -139,25 +130,9 @@ class BusAdmission:
         if verdict != NOT_YET:
             self._core.note_refusal(self._world.now_ms(), _JOIN_OBSTACLES.get((verdict, is_ours), ""))
 
-    def calls_back(self, host: str) -> bool:
-        """A handshake allows guessing this node's passwords, so only a peer that needs none gets one."""
-        anonymous = Applicant(b"", b"", host, (), is_dialed=False)
-        return self.is_empty and self._judge_as_client(anonymous, self._valid_hashes()) == ADMITTED
-
-    def closed_by(self, identity: bytes) -> bool:
-        if is_member := bool(self._member_id(identity)):
-            self._must_close = True
+    def message_handled(self) -> None:
+        if self._core.members.ids is not self._checked_ids:
             self._tick_soon()
-        return is_member
-
-    def message_handled(self, *, is_plain: bool) -> None:
-        if self._core.members.ids is not self._checked_ids and self._keys.is_closed:
-            if is_plain and self.has_members:
-                self._log("notice", "The cluster bus is open until no member runs release 1.4.")
-                self._core.open_bus(self._world.now_ms())
-                self._apply_switch()
-            else:
-                self._tick_soon()
 
     def _tick_soon(self) -> None:
         """A member's key must be stored at once, since the node may next restart with another password."""
@@ -167,30 +142,8 @@ class BusAdmission:
 
     def tick(self) -> None:
         self._is_tick_due = False
-        if not self._keys.is_closed:
-            if self._must_close or self._are_all_upgraded():
-                self._close()
-        elif self._guests or self._core.members.ids is not self._checked_ids:
+        if self._guests or self._core.members.ids is not self._checked_ids:
             self._review()
-
-    def _are_all_upgraded(self) -> bool:
-        """Only a node with slots can tell. One that has just joined may not know all members yet."""
-        others = self._core.members.others
-        is_informed = bool(self._core.me.owned) or not others
-        return is_informed and all(each.supports(CLOSED_BUS) and not each.seems_down() for each in others)
-
-    def _close(self) -> None:
-        self._must_close = False
-        self._log("notice", "The cluster bus is now closed. No node can return to release 1.4.")
-        # With a secret, no key would arrive to take the place of that trust.
-        self._core.close_bus(self._world.now_ms(), trusts_members=self._bus.keyring is None)
-        self._standalone.reauthenticate()  # The open bus has carried the relay key in plaintext.
-        self._apply_switch()
-
-    def _apply_switch(self) -> None:
-        options = self._server.options
-        self._bus.set_secrets(options.cluster_secret, by_tls=options.tls_cluster)
-        self._settle()
 
     def _review(self) -> None:
         """Stores the keys of new members, and shuts out the peers that would no longer be admitted. Datagram
@@ -206,6 +159,8 @@ class BusAdmission:
                 revoked.add(self._guests.pop(credential).credential)
         self._checked_ids = self._core.members.ids
         removed = sorted(stored.keys() - self._checked_ids)
+        if self._bus.keyring.secrets:  # No key would arrive to end the wait for a member's first one.
+            removed += [each for each in self._checked_ids if stored.get(each) == b""]
         revoked |= {identity_of(each) + stored[each] for each in (*removed, *new) if stored.get(each)}
         revoked -= {identity_of(node_id) + key for node_id, key in new.items()}
         if revoked:

@@ -1,4 +1,4 @@
-"""Chooses the passwords with which nodes join, and warns of an open cluster bus."""
+"""Chooses the passwords with which nodes join."""
 
 from __future__ import annotations
 
@@ -7,7 +7,6 @@ from typing import Final
 
 from starling.cluster.core.core import Core
 from starling.cluster.core.data.shared_content import Key, Kind
-from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.shared.admission import CLIENT_WAIT_MS
 from starling.cluster.node.shared.history import former
 from starling.cluster.node.shared.own_state import version_of
@@ -26,10 +25,6 @@ from starling.cluster.session.acl.users import Users
 from starling.cluster.spec.options import ServerOptions
 
 _CHECK_INTERVAL_MS: Final = 1000
-_OPEN_BUS: Final = (
-    "WARNING: This node has a password, but its cluster bus stays open until every member is up and none "
-    "runs release 1.4. Until then, any host that reaches the bus port can obtain the data and passwords."
-)
 
 
 def password_hashes(options: ServerOptions) -> list[bytes]:
@@ -59,41 +54,23 @@ def _hashes(users: Users) -> list[bytes]:
 
 
 class JoinPasswords:
-    """The `Passwords` protocol documents the methods that the core calls.
-
-    Create it before the shared users are applied, with the hashes of the `configured` directives. A node that
-    must join again may have retired passwords in its copy of the shared state, and valid ones in its files.
+    """Create it before the shared users are applied, with the hashes of the `configured` directives. A node
+    that must join again may have retired passwords in its shared state, and valid ones in its files.
     """
 
     def __init__(
-        self, log: Log, server: Server, core: Core, precedence: Precedence, configured: Iterable[bytes]
+        self, server: Server, core: Core, precedence: Precedence, configured: Iterable[bytes]
     ) -> None:
-        self._log = log
         self._server = server
         self._core = core
         self._precedence = precedence
         self._configured = [*configured, *_hashes(self._server.users)]
         self._stale_since_ms: int | None = None
-        self._has_warned = False
-
-    @property
-    def _has_secret(self) -> bool:
-        return bool(self._server.options.cluster_secret or self._server.options.tls_cluster)
 
     def known(self) -> list[bytes]:
+        """Returns the hashes that this node can offer, the most likely first."""
         hashes = (*password_hashes(self._server.options), *self._configured, *_hashes(self._server.users))
         return list(dict.fromkeys(hashes))
-
-    def accepted(self) -> list[bytes] | None:
-        core = self._core
-        return (
-            self.accepted_for_tunnels() if core.management.is_managed or core.shared.content.version else []
-        )
-
-    def accepted_for_tunnels(self) -> list[bytes] | None:
-        if self._has_secret or self._core.member_keys.is_closed:
-            return []
-        return None if self.may_be_outdated() else self.valid()
 
     def _current(self) -> list[bytes]:
         default = self._server.users.default
@@ -162,8 +139,3 @@ class JoinPasswords:
     def tick(self) -> None:
         if self._stale_since_ms is not None and self._core.shared.is_current:
             self._stale_since_ms = None
-        is_bus_open = not (self._has_secret or self._core.member_keys.is_closed)
-        is_exposed = is_bus_open and not self._server.users.default.is_open
-        if is_exposed and not self._has_warned:
-            self._log("warning", _OPEN_BUS)
-        self._has_warned = is_exposed

@@ -8,15 +8,19 @@ from typing import Final
 from starling.cluster.core.effects import Address
 from starling.cluster.node.bus.bus import MISMATCH_LOG_PERIOD_MS, MISMATCHES_MAX
 from starling.cluster.node.runtime.log import Log
-from starling.protocol.gossip.envelope import NEEDS_PASSWORD, NEEDS_TLS, NOT_LOCAL
+from starling.protocol.gossip.envelope import NEEDS_PASSWORD, NEEDS_TLS, NOT_LOCAL, PLAIN_LINK
 
-_PASSWORD: Final = "the cluster's current password, in requirepass and masterauth or in its ACL file"
+NEEDED_PASSWORD: Final = "the cluster's current password, in requirepass and masterauth or in its ACL file"
 _PROTECTED: Final = "Give all nodes the same password or cluster-secret, or set protected-mode no."
 _TLS: Final = "Set tls-cluster yes on all nodes, or give them the same password or cluster-secret."
 _TEXTS: Final = {
+    (PLAIN_LINK, True): "Refusing the node at {}: it uses the open bus of release 1.4, which a cluster "
+    "of 2.0 keeps while it lists a member of 1.4, even a dead one. Start this node with its former "
+    "release again. Upgrade every member to 2.0 and remove the dead ones, until CLUSTER INFO shows "
+    "cluster_bus_closed:1. Or stop the whole cluster and start it with this release.",
     (NEEDS_PASSWORD, True): f"Refusing the node at {{}}: it knows no valid password. If it should join, give "
-    f"it {_PASSWORD}.",
-    (NEEDS_PASSWORD, False): f"The node at {{}} refuses this node. Give this node {_PASSWORD}.",
+    f"it {NEEDED_PASSWORD}.",
+    (NEEDS_PASSWORD, False): f"The node at {{}} refuses this node. Give this node {NEEDED_PASSWORD}.",
     (NOT_LOCAL, True): f"Refusing the node at {{}}: this node is in protected mode. {_PROTECTED}",
     (NOT_LOCAL, False): f"The node at {{}} refuses this node, because it is in protected mode. {_PROTECTED}",
     (NEEDS_TLS, True): f"Refusing the node at {{}}: this node requires client certificates. {_TLS}",

@@ -54,9 +54,9 @@ _RETIRED_SILENCE_MS: Final = 250
 _HEADER_BYTES: Final = 9
 
 Address = tuple[str, int]
-Accept = Callable[[bool, tuple[Address, ...]], Endpoint | bytes | None]
+Accept = Callable[[bool, tuple[Address, ...]], Endpoint | None]
 """Returns the handler for a relayed client, given whether that uses TLS, and the addresses of the client and
-the relay. None makes it try again later. So does an error, which is sent as DATA without any CREDIT.
+the relay. None makes it try again later.
 """
 
 
@@ -248,9 +248,7 @@ class Tunnel:
             return
         peer = parts[0], int(parts[1])
         endpoint = self._accept(parts[4] == "1", (peer, self.link.peer_address))
-        if endpoint is None or isinstance(endpoint, bytes):
-            if endpoint:
-                self._write(encode_frame(stream_id, DATA, len(endpoint), endpoint))
+        if endpoint is None:
             self.signal(stream_id, ABORT)
             return
         stream = Stream(self, stream_id, peer, (parts[2], int(parts[3])), endpoint)

@@ -6,7 +6,6 @@ import random
 
 import pytest
 
-from starling.protocol.gossip.capabilities import ALL_CAPABILITIES, ONE_DATABASE, RELEASE_1_4
 from starling.tools.sim.nodes.network import Conditions
 from tests.cluster.node.endpoints import Connection
 from tests.cluster.node.replication.shard import KEY, TIMEOUT_MS, Shard, is_down
@@ -382,89 +381,3 @@ def test_a_drained_node_of_two_can_stop_as_soon_as_its_last_slot_has_moved():
     drained.crash()
     cluster.run(5000)
     assert kept.call("RPUSH", KEY, "a") == 1
-
-
-def test_it_acts_as_0_until_the_last_member_is_upgraded_and_never_reverts():
-    shard = Shard(**DEFAULTS | {"cluster_write_acks": "0"})
-    old = shard.hosts[-1]
-
-    def start_old():
-        shard.restart(old)
-        old.node.core.me.capabilities = RELEASE_1_4
-        shard.settle()
-
-    def acks():
-        return info_fields(shard.owner().call("INFO", "replication")).get("write_acks")
-
-    start_old()
-    shard.changed["cluster-write-acks"] = "auto"
-    config_set(shard.hosts[:-1], "cluster-write-acks", "auto")
-    shard.restart(shard.primary)
-    shard.settle()
-    shard.write()
-    assert acks() is None
-    assert cluster_info(shard.primary)["cluster_write_acks_waits_for"] == f"{old.host}.7000"
-
-    shard.restart(old)
-    shard.until(lambda: in_sync(shard.primary) == {shard.replica}, TIMEOUT_MS)
-    assert "cluster_write_acks_waits_for" not in cluster_info(shard.primary)
-    shard.changed["cluster-write-acks"] = "0"
-    start_old()
-    shard.changed["cluster-write-acks"] = "auto"
-    crash_all(shard.hosts[:-1])
-    start_all(shard.hosts[:-1])
-    shard.assert_nothing_lost()
-    assert acks() == "auto"
-
-
-def upgrade_but_one(**settings):
-    """Returns a cluster with `auto` whose last host is down, and was last seen to run release 1.4."""
-    shard = Shard(**DEFAULTS | {"cluster_write_acks": "0"} | settings)
-    old = shard.hosts[-1]
-    shard.restart(old)
-    old.node.core.me.capabilities = RELEASE_1_4
-    shard.settle()
-    shard.changed["cluster-write-acks"] = "auto"
-    config_set(shard.hosts[:-1], "cluster-write-acks", "auto")
-    old.crash()
-    shard.until(lambda: shard.primary.core.peers[old.node_id].failed, 3 * TIMEOUT_MS)
-    return shard
-
-
-def longest_write_of_last_upgrade(shard):
-    shard.restart(shard.hosts[-1])
-    took_ms = []
-    while not in_sync(shard.primary):
-        assert len(took_ms) < 200
-        took_ms.append(timed_write(shard))
-    return max(took_ms)
-
-
-def test_after_an_upgrade_writes_do_not_wait_for_slow_disks_to_store_the_first_list_of_voters():
-    shard = upgrade_but_one(appendfsync="everysec")
-    set_fault(shard.hosts[:-1], "slow", 100)
-    assert longest_write_of_last_upgrade(shard) < 800
-
-
-def test_after_an_upgrade_writes_do_not_wait_for_a_silent_primary_to_accept_the_first_list_of_voters():
-    shard = upgrade_but_one()
-    shard.isolate(shard.hosts[1])
-    shard.changed["cluster-require-full-coverage"] = "no"
-    config_set(shard.hosts[:-1], "cluster-require-full-coverage", "no")
-    assert longest_write_of_last_upgrade(shard) < 500
-    shard.until(lambda: owns_slots(shard.hosts[4]), 3 * TIMEOUT_MS)
-
-
-def test_a_node_that_is_reset_does_not_take_the_switch_to_its_next_cluster():
-    shard = formed()
-    assert shard.replica.call("CLUSTER", "RESET", "HARD") == b"OK"
-    assert shard.replica.node.core.me.capabilities == ALL_CAPABILITIES | ONE_DATABASE
-    assert not shard.replica.node.core.settings.write_acks
-
-
-def test_a_node_that_joins_while_a_member_is_dead_learns_that_auto_is_in_effect():
-    shard = formed()
-    shard.replica.crash()
-    new = shard.add_host()
-    new.call("CLUSTER", "MEET", shard.primary.host, "7000")
-    shard.until(lambda: new.node.core.settings.acks_alone, TIMEOUT_MS)

@@ -5,25 +5,21 @@ import pytest
 from starling.cluster.node.server import StartError
 from starling.cluster.server.selection import ONLY_DATABASE_0
 from starling.cluster.spec.options import ServerOptions
-from starling.protocol.gossip.capabilities import RELEASE_1_4
 from starling.tools.sim.nodes.cluster import SimCluster
 from tests.cluster.node.simulated import formed_cluster, logged, restart
-from tests.cluster.node.standalone.routing.cluster import Routed, ask, replica_of
+from tests.cluster.node.standalone.routing.cluster import Routed, ask
 
 REFUSED = ONLY_DATABASE_0.encode()
 
 
 @pytest.fixture
-def old_hosts(monkeypatch):
-    """The addresses of the nodes that advertise the capabilities of release 1.4 from their next start."""
+def small_hosts(monkeypatch):
+    """The addresses of the nodes that have `cluster-databases 1` from their next start."""
     addresses, new_node = {"10.0.0.3"}, SimCluster.new_node
 
     def start(cluster, host):
-        node = new_node(cluster, host)
-        if host.host in addresses:
-            node.core.me.capabilities, node.core.settings.allows_databases = RELEASE_1_4, False
-            node.core._components.database_switch.update = lambda: None
-        return node
+        host.settings["cluster_databases"] = "1" if host.host in addresses else "16"
+        return new_node(cluster, host)
 
     monkeypatch.setattr(SimCluster, "new_node", start)
     return addresses
@@ -43,14 +39,14 @@ def test_the_default_depends_on_who_manages_the_cluster():
     assert options.cluster_databases == 8
 
 
-def test_other_databases_begin_with_the_last_upgrade_and_then_stay(old_hosts):
+def test_other_databases_begin_when_all_members_have_them_and_then_stay(small_hosts):
     cluster = Routed(nodes=4)
-    first, second, old, _ = cluster.hosts
+    first, second, small, _ = cluster.hosts
     assert ask(cluster.plain(first), "SELECT 1", "SELECT 0", "MOVE k 1")[::2] == [REFUSED] * 2
     assert first.call("SELECT", "1") == REFUSED
     assert b"cluster_databases_waits_for:10.0.0.3" in first.call("CLUSTER", "INFO")
-    old_hosts.clear()
-    restart(old)
+    small_hosts.clear()
+    restart(small)
     cluster.until(lambda: all_allow(cluster), 5000)
     cluster.until(lambda: b" databases 1" in first.disk.contents["nodes.conf"], 5000)
     second.crash()
@@ -58,28 +54,13 @@ def test_other_databases_begin_with_the_last_upgrade_and_then_stay(old_hosts):
     assert first.call("SELECT", "1") == b"OK"
 
 
-def test_a_node_of_1_4_is_refused_once_there_are_other_databases(old_hosts):
-    old_hosts.clear()
-    cluster = Routed(nodes=6, replicas=1)
-    primary = cluster.shards[0]
-    replica = replica_of(cluster, primary)
-    old_hosts.add(replica.host)
-    restart(replica)
-    cluster.until(lambda: logged(primary, "Refusing the replica"), 10_000)
-    assert logged(primary, "would lose the keys outside database 0")
-    assert not primary.node.server.primary_side.replicas
-    old_hosts.clear()
-    restart(replica)
-    cluster.until(lambda: primary.node.server.primary_side.replicas and cluster.is_stable(), 20_000)
-
-
-def test_a_client_that_selected_before_its_entry_node_knew_the_members_waits(old_hosts):
+def test_a_client_that_selected_before_its_entry_node_knew_the_members_waits(small_hosts):
     cluster = Routed(standalone_wait_ms="500")
-    entry, _, old = cluster.hosts
-    peer, client = entry.core.peers[old.node_id], cluster.plain(entry)
+    entry, _, small = cluster.hosts
+    peer, client = entry.core.peers[small.node_id], cluster.plain(entry)
     peer.capabilities = None
-    selected, written = ask(client, "SELECT 1", f"SET {cluster.key_on(old)} 1")
-    assert (selected, old.node.server.stored_count()) == (b"OK", 0)
+    selected, written = ask(client, "SELECT 1", f"SET {cluster.key_on(small)} 1")
+    assert (selected, small.node.server.stored_count()) == (b"OK", 0)
     assert b"Only database 0" in written
 
 

@@ -191,5 +191,4 @@ messages: st.SearchStrategy[bus.Message] = st.one_of(
     st.builds(bus.PublishLoss, ids, versions, ids, u64, u64),
     st.builds(bus.PublishLossAck, ids, versions, ids, u64),
     st.builds(bus.PublishAck, ids, versions, u64, u64),
-    st.builds(bus.ShardPublished, ids, versions, st.binary(max_size=40), st.binary(max_size=2000)),
 )

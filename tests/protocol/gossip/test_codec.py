@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from starling.protocol.gossip import codec, slotset
 from starling.protocol.gossip import messages as bus
-from starling.protocol.gossip.codec import MalformedFrame, StreamDecoder, decode, encode, encoded_bytes
+from starling.protocol.gossip.codec import MalformedFrame, decode, encode, encoded_bytes
 from tests.protocol.gossip.checksums import with_checksum
 from tests.protocol.gossip.strategies import messages, rumors
 
@@ -106,29 +106,6 @@ def test_every_kind_has_a_layout_with_the_fields_of_its_class() -> None:
 def test_rumor_bytes_matches_the_encoded_size(rumor: bus.Rumor) -> None:
     with_one = encode(bus.Rumors("ab" * 20, 0, 1, (rumor,)))
     assert len(with_one) == codec.RUMORS_BYTES + codec.rumor_bytes(rumor)
-
-
-@given(st.lists(messages, max_size=5), st.integers(1, 200))
-def test_a_stream_decodes_the_same_for_any_chunk_size(sent: list[bus.Message], size: int) -> None:
-    stream = b"".join(encode(message) for message in sent)
-    decoder = StreamDecoder()
-    got: list[bus.Message] = []
-    for start in range(0, len(stream), size):
-        got += decoder.feed(stream[start : start + size])
-    assert got == sent
-
-
-@given(st.binary(min_size=54, max_size=200))
-def test_a_stream_without_the_magic_is_malformed(data: bytes) -> None:
-    with pytest.raises(MalformedFrame):
-        StreamDecoder().feed(b"XX" + data)
-
-
-def test_an_oversized_frame_is_rejected_from_its_header() -> None:
-    header = bytearray(encode(PROBE)[:54])
-    header[22:26] = (codec.FRAME_BYTES_MAX).to_bytes(4, "big")
-    with pytest.raises(MalformedFrame):
-        StreamDecoder().feed(bytes(header))
 
 
 @pytest.mark.parametrize(("members", "fits"), [(65536, True), (65537, False)])

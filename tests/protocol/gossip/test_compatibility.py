@@ -13,7 +13,7 @@ from hypothesis import given
 
 from starling.protocol.gossip import codec, fields
 from starling.protocol.gossip import messages as bus
-from starling.protocol.gossip.codec import MalformedFrame, StreamDecoder, decode, encode, encoded_bytes
+from starling.protocol.gossip.codec import MalformedFrame, decode, encode, encoded_bytes
 from tests.protocol.gossip.strategies import messages
 
 SENDER = "ab" * 20
@@ -28,10 +28,10 @@ def frame_of(body: bytes, *, kind: int, version: int = 5, flags: int = 0) -> byt
 
 
 @pytest.mark.parametrize("header", [{"kind": 200}, {"kind": 3, "version": 6}, {"kind": 3, "flags": 1}])
-def test_a_stream_continues_after_an_unknown_frame(header):
+def test_an_unknown_frame_is_no_error(header):
     frame = frame_of(b"from a later release", **header)
-    unknown, probe = StreamDecoder().feed(frame + encode(PROBE))
-    assert (unknown, probe) == (bus.UnknownMessage(SENDER, 5, frame), PROBE)
+    unknown = decode(frame)
+    assert unknown == bus.UnknownMessage(SENDER, 5, frame)
     assert encoded_bytes(unknown) == len(frame)
 
 

@@ -213,8 +213,7 @@ class VoterAgreement:
         if saved.agreed.ids:
             is_concerned = bool(self._me.owned or self._replaced_id or self._voters.include_me)
         else:
-            needs_list = self._settings.write_acks or self._settings.prepares_auto_acks
-            is_concerned = bool(needs_list and self._members.others) and not (
+            is_concerned = bool(self._settings.write_acks and self._members.others) and not (
                 self._settings.unsharded or self._management.is_founding
             )
         return is_concerned and self._wanted() != saved.agreed.ids

@@ -46,13 +46,7 @@ class IndexOffers:
             self._caller.call(NodeCalls(calls, _LIMIT_MS), partial(self._answered, calls, dict(states)))
 
     def _needs_offer(self, peer: Peer) -> bool:
-        if peer.is_replica or peer.seems_down() or not (peer.owned & 1 or self._core.me.owned & 1):
-            return False
-        # Where joining needs no password, a member without slots may not know it.
-        passwords = self._core.settings.passwords
-        return (
-            bool(peer.owned) or passwords is None or passwords.accepted() == passwords.accepted_for_tunnels()
-        )
+        return not (peer.is_replica or peer.seems_down()) and bool(peer.owned & 1 or self._core.me.owned & 1)
 
     def _answered(self, calls: list[NodeCall], states: dict[str, object]) -> None:
         for call in calls:

@@ -156,9 +156,6 @@ class NodeStream:
         self._replies.on_change()
 
     def received(self, data: bytes) -> None:
-        if not self._is_accepted:
-            self._turned_away(data)
-            return
         at, size = 0, len(data)
         while at < size:
             end = self._scanner.scan(data, at)
@@ -210,11 +207,6 @@ class NodeStream:
             request.argv[len(request.argv) - len(start_ids) :] = start_ids
         self.needs_resume = True
         self._not_executed(request, reason, target)
-
-    def _turned_away(self, reason: bytes) -> None:
-        unsent, self._sent, self.is_closed = self._sent, [], True
-        for request in unsent:
-            self._not_executed(request, reason, b"")
 
     def _not_executed(self, request: Request, reason: bytes, target: bytes) -> None:
         if request.options is not None and request.options.node_id:

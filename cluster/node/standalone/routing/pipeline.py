@@ -165,8 +165,8 @@ class Pipeline:
             stream.needs_resume = True
 
     def _awaits_databases(self) -> bool:
-        """The client may have selected its database before this node knew the members. An owner of release
-        1.4 would run its requests in database 0.
+        """The client may have selected its database before this node knew the members. One of them may
+        have only database 0.
         """
         core = self._tunnels.core
         self._is_database_unchecked = not core.settings.allows_databases

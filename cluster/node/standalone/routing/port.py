@@ -7,15 +7,14 @@ from functools import partial
 from typing import Final
 
 from starling.cluster.core.core import Core
-from starling.cluster.engine.routed import routes_clients
 from starling.cluster.node.clients.addresses import is_local
 from starling.cluster.node.clients.connections import ClientConnection
 from starling.cluster.node.clients.registry import Clients
 from starling.cluster.node.standalone.client import StandaloneClient
-from starling.cluster.node.standalone.port import RETRY_MS, StandalonePort
+from starling.cluster.node.standalone.port import StandalonePort
 from starling.cluster.node.standalone.routing.calls import Caller
 from starling.cluster.node.standalone.routing.client import RoutedClient, RoutedClients
-from starling.cluster.node.standalone.routing.handshake import OwnerEnd, accepted_hashes
+from starling.cluster.node.standalone.routing.handshake import OwnerEnd
 from starling.cluster.node.standalone.routing.index_offers import IndexOffers
 from starling.cluster.node.standalone.routing.tunnels import Tunnels
 from starling.cluster.node.standalone.tunnel import Address
@@ -25,11 +24,6 @@ from starling.cluster.session.session import Session
 from starling.cluster.spec.client_origin import ClientOrigin, StreamState
 
 _TICK_MS: Final = 1000
-_CATCHING_UP: Final = b"LOADING A node is catching up with the cluster's passwords"
-_NO_PASSWORD: Final = (
-    b"NOPERM This node knows no password of the key's node. Give all nodes the same, as CONFIG SET and "
-    b"ACL SETUSER do on standalone-port"
-)
 
 
 class RoutingPort(StandalonePort):
@@ -91,7 +85,7 @@ class RoutingPort(StandalonePort):
         self._callers[session].call(calls, done)
 
     def _check_subscribers(self) -> None:
-        """After a long silence, the nodes that have dropped messages may be gone, or too old to report it."""
+        """After a long silence, the nodes that have dropped messages may be gone."""
         now_ms, publications = self.world.now_ms(), self._server.publications
         if not self._core.voters.can_reach_majority():
             publications.disconnect_routed(now_ms)
@@ -124,39 +118,17 @@ class RoutingPort(StandalonePort):
     # As an owner
 
     def accept_tunnel(self) -> Endpoint | None:
-        options = self._options
-        if not (options.port or options.tls_cluster or options.cluster_secret or routes_clients(self._core)):
-            return None  # An open bus would let anyone search past the check of client certificates.
         self._need_key()
         return super().accept_tunnel()
 
     def _new_end(self, key: bytes) -> OwnerEnd:
-        return OwnerEnd(self.world, key, self._accept_routed)
-
-    def _accept_routed(
-        self, end: OwnerEnd, by_tls: bool, path: tuple[Address, ...]
-    ) -> Endpoint | bytes | None:
-        if not end.is_trusted:
-            accepted = accepted_hashes(self._server, self._core)
-            if accepted is None:
-                return _CATCHING_UP
-            if not end.proves(accepted):
-                # Proofs are sent only when a tunnel opens, so make the entry node open a new one with the
-                # passwords that it knows by then.
-                self.world.call_at(self.world.now_ms() + RETRY_MS, end.abort)
-                return _NO_PASSWORD
-            end.is_trusted = True
-        return self._accept_stream(end.key, by_tls, path)
+        return OwnerEnd(self.world, key, partial(self._accept_stream, key))
 
     def _check_entry_nodes(self) -> None:
-        """Closes the tunnels of removed members. After a password is retired, new streams need new proofs."""
-        ends = [end for end in self._incoming if isinstance(end, OwnerEnd) and end.is_trusted]
-        accepted = accepted_hashes(self._server, self._core) if ends else None
-        for end in ends:
-            if end.node_id not in self._core.peers:
+        """Closes the tunnels of removed members."""
+        for end in self._incoming:
+            if isinstance(end, OwnerEnd) and end.tunnel is not None and end.node_id not in self._core.peers:
                 end.abort()
-            elif accepted and end.key == self._core.settings.relay_key and not end.proves(accepted):
-                self.reauthenticate()
 
     def _connection_for(
         self, by_tls: bool, path: tuple[Address, ...], *, is_loopback: bool = False

@@ -124,7 +124,7 @@ class Tunnels:
         reason, failed_ms = (end.reason, end.failed_ms) if end is not None else ("", None)
         now_ms = self.world.now_ms()
         if end is None or end.route != route or (end.is_closed and now_ms >= opened_ms + _RECONNECT_MS):
-            end = EntryEnd(self.world, route, silence_ms(options), self.server, self.core)
+            end = EntryEnd(self.world, route, silence_ms(options), self.core.me.node_id)
             end.failed_ms, end.reason = failed_ms, reason
             self._current[node_id], self._ends[end] = (end, now_ms), node_id
         if end.tunnel is None or end.is_closed:

@@ -1,4 +1,4 @@
-"""Tests that a node refuses members of a release before 1.4, and that no slot gets two servers by that."""
+"""Tests that a node refuses members of a release before 2.0, and that no slot gets two servers by that."""
 
 from __future__ import annotations
 
@@ -8,22 +8,21 @@ import pytest
 
 from starling.cluster.core.effects import Trace
 from starling.cluster.core.membership.capabilities import LOG_PERIOD_MS
-from starling.cluster.core.nodes_format import saved_text
 from starling.cluster.core.state.outbox import is_about_capabilities
 from starling.protocol.gossip import messages as bus
-from starling.protocol.gossip.capabilities import RELEASE_1_4
+from starling.protocol.gossip.capabilities import RELEASE_2_0
 from tests.cluster.core.recorded import RecordedCluster
 
 pytestmark = pytest.mark.slow
 
-RELEASE_1_3 = RELEASE_1_4 & (1 << 23) - 1
+RELEASE_1_4 = RELEASE_2_0 & (1 << 28) - 1
 NAMES = frozenset(f"n{number}" for number in range(1, 7))
 
 
 class Mixed(RecordedCluster):
     """Three shards of two nodes. Those in `old` give the others the capabilities `advertised`."""
 
-    def __init__(self, seed: int = 1, advertised: int = RELEASE_1_3, write_acks: int = 0, **options) -> None:
+    def __init__(self, seed: int = 1, advertised: int = RELEASE_1_4, write_acks: int = 0, **options) -> None:
         super().__init__(seed, **options)
         self.old: set[str] = set()
         self.advertised, self.settings.write_acks = advertised, write_acks
@@ -48,7 +47,7 @@ class Mixed(RecordedCluster):
         assert not any(map(self.refused_by, self.nodes))
 
 
-@pytest.mark.parametrize("advertised", [0, RELEASE_1_3])
+@pytest.mark.parametrize("advertised", [0, RELEASE_1_4])
 def test_the_others_refuse_an_old_primary_replace_it_and_say_what_to_do(advertised):
     cluster = Mixed(advertised=advertised)
     cluster.old = {"n1"}
@@ -60,7 +59,7 @@ def test_the_others_refuse_an_old_primary_replace_it_and_say_what_to_do(advertis
     assert cluster.core("n2").queries.refused_addresses() == ["10.0.0.1:7000"]
     assert all(is_about_capabilities(message) for *_, to, message in cluster.sent if to == "n1")
     assert cluster.warnings("n2") == [
-        "Refusing the node at 10.0.0.1:7000: it runs a release before 1.4. Bring every node to 1.4 first, "
+        "Refusing the node at 10.0.0.1:7000: it runs a release before 2.0. Bring every node to 2.0 first, "
         "including any newer one, or stop the whole cluster and start it with this release."
     ]
 
@@ -86,7 +85,6 @@ def test_a_primary_that_is_upgraded_alone_never_serves_and_can_go_back(seed, wri
     assert cluster.run_until(lambda: core.is_ok, 10_000) is None
     assert cluster.refused_by("n1") == cluster.old
     assert cluster.servers(0) == ["n4"]
-    assert " idCheck " not in saved_text(core.state)  # Release 1.4 would wait for answers that may not come.
     cluster.old = set()
     cluster.restart("n1")
     cluster.until_healthy()
@@ -113,9 +111,8 @@ def test_a_refusal_does_not_outlast_a_stop_and_start_of_the_whole_cluster():
     for name in sorted(NAMES):
         cluster.kill(name)
     cluster.old = set()
-    # Release 1.3 saves the features of its members, which are fewer than those of 1.4.
+    # Release 1.3 saves the features of its members.
     cluster.nodes["n1"].disk = cluster.nodes["n1"].disk.replace(" end 1", f" features {3 << 21} end 1")
     for name in sorted(NAMES):
         cluster.restart(name)
     cluster.until_healthy()
-    assert f" idCheck 1 features {RELEASE_1_4} " in saved_text(cluster.core("n1").state)

@@ -51,7 +51,7 @@ class PubSubCluster(RecordedCluster):
 
 def published(core: Core, message: bytes = b"hi", *, sharded: bool) -> list[Address]:
     """Publishes a message on the node under test, and returns the bus addresses that the node sends it to."""
-    found = sent(execute(core, Publish(b"news", message, sharded)), bus.Published | bus.ShardPublished)
+    found = sent(execute(core, Publish(b"news", message, sharded)), bus.Published)
     assert all(each.reliable for each in found)
     return [each.to for each in found]
 
@@ -79,9 +79,8 @@ def test_publish_goes_to_all_members_and_spublish_to_the_shard() -> None:
 
 def test_messages_from_members_are_delivered_and_those_from_non_members_are_not() -> None:
     core = make_core(members=1)
-    assert Deliver(b"a", b"b", True) in deliver(core, 1, bus.ShardPublished(node_id(1), 1, b"a", b"b"))
     assert texts(deliver(core, 1, frame_from_member(1, [b"b"]))) == [b"b"]
-    assert not deliver(core, 9, bus.ShardPublished(node_id(9), 1, b"a", b"b"))
+    assert not deliver(core, 9, replace(frame_from_member(2, [b"b"]), sender=node_id(9)))
     # Messages from an unknown publisher, or with an implausibly large process run number (`life`), are
     # dropped too.
     assert not texts(deliver(core, 1, frame_from_member(2, [b"b"], origin=9)))
@@ -382,13 +381,8 @@ def test_a_member_whose_capabilities_are_unknown_gets_acknowledged_batches():
     core.peers[node_id(1)].capabilities = None
     core.execute(core.now_ms, Replicate(node_id(1), 0))
     core.execute(core.now_ms, Publish(b"news", b"text", True))
-    (send,) = sent(core.take_effects(), bus.Published | bus.ShardPublished)
+    (send,) = sent(core.take_effects(), bus.Published)
     assert type(send.message) is bus.ShardBatch
-
-
-def test_the_single_spublish_that_release_1_4_sends_before_it_knows_us_is_delivered():
-    effects = deliver(make_core(members=1), 1, bus.ShardPublished(node_id(1), 0, b"news", b"text"))
-    assert Deliver(b"news", b"text", sharded=True) in effects
 
 
 @pytest.mark.parametrize(("text", "measured_bytes"), [(b"1", 104), (b"hello world", 152)])

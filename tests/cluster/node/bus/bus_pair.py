@@ -16,6 +16,7 @@ from starling.tools.sim.nodes.world import SimDisk, SimWorld
 
 BUS_PORT = 17000
 FIRST, SECOND = Address("10.0.0.1", BUS_PORT), Address("10.0.0.2", BUS_PORT)
+SECRET = ("a secret of the cluster",)
 IDS = ["a" * 40, "b" * 40]
 
 
@@ -53,7 +54,7 @@ class BusPair:
         self.buses: list[Bus] = []
         self.worlds: list[SimWorld] = []
         for index in range(2):
-            world, bus = self._start(index, 0, secrets[index] if secrets else ())
+            world, bus = self._start(index, 0, secrets[index] if secrets else SECRET)
             self.worlds.append(world)
             self.buses.append(bus)
         self._outside_world = SimWorld(self.simulation, self.network, "10.9.9.9", SimDisk(), 0)

@@ -1,6 +1,5 @@
 from __future__ import annotations
 
-import random
 import socket
 import subprocess
 import sys
@@ -14,9 +13,10 @@ from starling.cluster.node.bus.bus import LINK_IDLE_MS, Bus
 from starling.cluster.node.os.world import OsWorld
 from starling.cluster.node.runtime.log import Log
 from starling.protocol.gossip.codec import encode
+from starling.protocol.gossip.envelope import ENCRYPTED_LINK, HELLO_BYTES, KEYED_LINK, PLAIN_LINK
 from starling.protocol.gossip.messages import Message, PauseRequest, Probe
 from starling.tools.sim.nodes.world import SimDisk, SimWorld
-from tests.cluster.node.bus.bus_pair import BUS_PORT, IDS, BusPair, count_links, large_view, probe
+from tests.cluster.node.bus.bus_pair import BUS_PORT, IDS, SECRET, BusPair, count_links, large_view, probe
 from tests.cluster.node.loops import run_until
 from tests.cluster.node.os.tls_options import options
 from tests.cluster.node.single import HOST, SingleNode
@@ -44,24 +44,25 @@ def test_close_links_closes_only_the_given_direction() -> None:
 def test_small_messages_use_udp_and_large_or_reliable_ones_use_tcp() -> None:
     pair = BusPair()
     probe = Probe(IDS[0], 1, 7, 0, 0, 0)
-    assert pair.send(probe) == [(Address("10.0.0.1", BUS_PORT), probe)]
-    assert count_links(pair.buses[0]) == 0
+    pair.send(probe)  # The first message negotiates the datagram keys.
+    assert pair.send(probe) == [(Address("10.0.0.1", BUS_PORT), probe)] * 2
+    assert pair.buses[0].stats.datagrams_sent == 1
     assert pair.send(large_view())[-1] == (Address("10.0.0.1", BUS_PORT, by_link=True), large_view())
     assert count_links(pair.buses[0]) == 1
     pause = PauseRequest(IDS[0], 1)
     assert pair.send(pause, reliable=True)[-1] == (Address("10.0.0.1", BUS_PORT, by_link=True), pause)
-    assert pair.buses[0].stats.link_frames_sent == 2
-    assert pair.buses[1].stats.link_frames_received == 2
+    assert pair.buses[0].stats.link_frames_sent == 3
+    assert pair.buses[1].stats.link_frames_received == 3
 
 
 def test_both_ends_count_the_same_bytes() -> None:
     pair = BusPair()
     probe = Probe(IDS[0], 1, 7, 0, 0, 0)
-    pair.send(probe)
     pair.send(large_view())
+    pair.send(probe)
     pair.send(probe, reliable=True)
-    hello_bytes = len(b"STARLNG1") + 2
-    expected = 2 * len(encode(probe)) + len(encode(large_view())) + hello_bytes
+    overhead_bytes = HELLO_BYTES + 34 + 2 * 21
+    expected = 2 * len(encode(probe)) + len(encode(large_view())) + overhead_bytes
     assert pair.buses[0].stats.bytes_sent == pair.buses[1].stats.bytes_received == expected
     fields = pair.buses[1].stats.info_fields()
     assert fields["cluster_stats_bytes_received"] == expected
@@ -90,15 +91,20 @@ def test_every_bind_address_receives_datagrams_and_sending_follows_the_route() -
     world = ManyAddresses(pair.simulation, pair.network, "10.1.0.1", SimDisk(), 0)
     got: list[Message] = []
     bus = Bus(world, Log(world.log, world.unix_ms, 1), lambda _, message: got.append(message))
+    bus.set_secrets(SECRET, by_tls=False)
+    bus.identify("c" * 40)
     bus.open(("127.0.0.1", "10.1.0.1", "10.1.0.2"), BUS_PORT)
     probe = Probe(IDS[0], 1, 7, 0, 0, 0)
-    for host in ("127.0.0.1", "10.1.0.1", "10.1.0.2"):
-        pair.buses[0].send(Address(host, BUS_PORT), probe)
-    pair.simulation.run_for(50)
-    assert got == [probe] * 3
+    pair.buses[0].send(Address("10.1.0.1", BUS_PORT), probe)
     bus.send(Address("10.0.0.2", BUS_PORT), probe)
     pair.simulation.run_for(50)
-    assert pair.got[1] == [(Address("10.1.0.2", BUS_PORT), probe)]
+    for host in ("127.0.0.1", "10.1.0.1", "10.1.0.2"):
+        pair.buses[0].send(Address(host, BUS_PORT), probe, receiver="c" * 40)
+    pair.simulation.run_for(50)
+    assert (got, bus.stats.datagrams_received) == ([probe] * 4, 3)
+    bus.send(Address("10.0.0.2", BUS_PORT), probe)
+    pair.simulation.run_for(50)
+    assert pair.got[1][1:] == [(Address("10.1.0.2", BUS_PORT), probe)]
 
 
 def test_an_idle_link_is_closed_and_opened_again_when_needed() -> None:
@@ -132,53 +138,30 @@ def test_frames_sent_during_a_partition_arrive_in_order_after_it_heals() -> None
     assert numbers == [0, 1, 2, 3, 4]
 
 
-def node_with_open_bus() -> SingleNode:
-    """Only the open bus of a cluster of 1.4 parses frames from an unauthenticated peer."""
-    single = SingleNode(cluster_enabled="yes")
-    single.node.cluster.bus.admission = None
-    single.node.cluster.bus.set_secrets((), by_tls=False)
-    return single
-
-
 @settings(max_examples=60, deadline=None)
-@given(chunks=st.lists(st.binary(min_size=1, max_size=200), min_size=1, max_size=5), magic=st.booleans())
-def test_random_bytes_on_the_bus_port_do_not_affect_the_node(chunks: list[bytes], magic: bool) -> None:
-    single = node_with_open_bus()
+@given(
+    chunks=st.lists(st.binary(min_size=1, max_size=200), min_size=1, max_size=5),
+    start=st.sampled_from([b"", PLAIN_LINK, ENCRYPTED_LINK, KEYED_LINK]),
+)
+def test_random_bytes_on_the_bus_port_do_not_affect_the_node(chunks: list[bytes], start: bytes) -> None:
+    single = SingleNode(cluster_enabled="yes")
     raw = single.connect(BUS_PORT)
-    start = b"STARLNG1\x42\x68" if magic else b""
     for chunk in [start, *chunks]:
         if raw.link is not None and chunk:
             raw.link.write(chunk)
         single.network.send_datagram(chunk, ("10.9.9.9", 1), (HOST, BUS_PORT))
     single.simulation.run_for(50)
     assert single.node.cluster.bus is not None
-    assert single.node.cluster.bus.stats.corrupt >= len(chunks)
+    assert single.node.cluster.bus.stats.unauthenticated >= len(chunks)
     assert single.connect().send(b"PING\r\n") == b"+PONG\r\n"
 
 
-def test_a_flood_of_malformed_datagrams_is_logged_once_a_second() -> None:
-    single = node_with_open_bus()
-    chooser = random.Random(1)
-    for _ in range(3000):
-        single.network.send_datagram(chooser.randbytes(64), ("10.9.9.9", 1), (HOST, BUS_PORT))
-        single.simulation.run_for(1)
-    lines = [line for line in single.world.lines if "Bad frame" in line]
-    assert 2 <= len(lines) <= 5
-    assert single.node.cluster.bus is not None
-    assert single.node.cluster.bus.stats.corrupt == 3000
-
-
-def test_a_truncated_or_corrupted_frame_is_dropped() -> None:
-    single = node_with_open_bus()
-    frame = encode(Probe(IDS[0], 1, 7, 0, 0, 0))
-    for end in range(len(frame)):
-        single.network.send_datagram(frame[:end], ("10.9.9.9", 1), (HOST, BUS_PORT))
-        damaged = bytearray(frame)
-        damaged[end] ^= 0x40
-        single.network.send_datagram(bytes(damaged), ("10.9.9.9", 1), (HOST, BUS_PORT))
-    single.simulation.run_for(50)
-    assert single.node.cluster.bus is not None
-    assert single.node.cluster.bus.stats.corrupt == 2 * len(frame)
+def test_a_flood_of_malformed_links_is_logged_once_a_second() -> None:
+    pair = BusPair()
+    for _ in range(150):
+        pair.connect_outsider(b"noise")
+    assert 2 <= len(pair.logged(1)) <= 5
+    assert pair.buses[1].stats.corrupt == 150
 
 
 @pytest.mark.slow

@@ -128,7 +128,7 @@ def test_a_secret_mismatch_blocks_all_messages_and_is_logged_once(
         (line,) = pair.logged(index)
         had = "a different or missing cluster-secret or" if secrets[index] else "a cluster-secret or"
         assert f"cluster bus {other.host}:{other.port} has {had}" in line
-        assert pair.buses[index].stats.unauthenticated > 3
+        assert pair.buses[index].stats.unauthenticated >= 3
 
 
 def test_rotating_the_secret_loses_no_message() -> None:

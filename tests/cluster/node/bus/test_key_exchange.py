@@ -18,8 +18,6 @@ from starling.protocol.gossip.envelope import (
 class Side:
     """One end of a link, which gives every peer the same verdict."""
 
-    has_members = False
-
     def __init__(self, name, hashes=(), verdict=ADMITTED, seed=0):
         self.private_key, self.hashes, self.verdict = name * 32, list(hashes), verdict
         self.sent, self.outcome = [], None

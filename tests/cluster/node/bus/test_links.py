@@ -10,12 +10,9 @@ import pytest
 from starling.protocol.gossip.codec import encode
 from tests.cluster.node.bus.bus_pair import FIRST, SECOND, BusPair, large_view, probe
 
-SECRET = ("a secret of the cluster",)
 
-
-@pytest.mark.parametrize("secrets", [(), (SECRET, SECRET)])
-def test_the_send_queue_of_a_link_is_limited(secrets: tuple[tuple[str, ...], ...]) -> None:
-    pair = BusPair(*secrets)
+def test_the_send_queue_of_a_link_is_limited() -> None:
+    pair = BusPair()
     size = len(encode(large_view()))
     pair.buses[0].sendbuf_limit = 2 * size
     for _ in range(5):
@@ -42,10 +39,10 @@ def test_tls_on_a_plain_bus_port_gets_a_specific_log_line() -> None:
     assert pair.logged(1)[0].endswith(": unexpected TLS; check tls-cluster")
 
 
-def test_a_link_is_listed_once_its_hello_is_complete() -> None:
+def test_a_link_is_listed_once_its_handshake_is_complete() -> None:
     pair = BusPair()
-    assert pair.connect_outsider(b"STARLNG1\x42").is_open
+    assert pair.connect_outsider(b"STARLNG2\x42").is_open
     assert pair.buses[1].describe() == []
-    assert pair.connect_outsider(b"STARLNG1\x42\x68" + encode(probe())).is_open
+    pair.send(probe())
     (link,) = pair.buses[1].describe()
-    assert (link.host, link.bus_port) == ("10.9.9.9", 17000)
+    assert (link.host, link.bus_port) == FIRST[:2]

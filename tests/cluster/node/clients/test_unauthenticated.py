@@ -3,11 +3,11 @@
 import pytest
 
 from starling.cluster.node.bus import bus
-from starling.protocol.gossip.codec import encode
-from starling.protocol.gossip.envelope import PLAIN_LINK
+from starling.cluster.node.bus.crypto import make_hello
+from starling.protocol.gossip.envelope import KEYED_LINK
 from starling.protocol.resp.primitives import encode_command
 from starling.tools.lib.local.ports import free_port
-from tests.cluster.node.bus.bus_pair import BusPair, large_view, probe
+from tests.cluster.node.bus.bus_pair import SECRET, BusPair, probe
 from tests.cluster.node.single import PORT, SingleNode
 from tests.cluster.node.standalone.clients import BUS, STANDALONE, Client
 from tests.cluster.node.standalone.sentinels import READS, SENTINEL, address, address_of, monitored
@@ -124,7 +124,8 @@ def test_a_pipelined_login_that_waits_for_a_script_is_served(start):
 
 
 def test_incomplete_first_bus_messages_share_one_budget(monkeypatch):
-    pair, partial = BusPair(), PLAIN_LINK + b"\0\1" + encode(large_view())[:-1]
+    hello = make_hello(SECRET[0].encode(), 1, bytes(32))
+    pair, partial = BusPair(), hello + (5000).to_bytes(4) + bytes(4000)
     monkeypatch.setattr(bus, "HANDSHAKE_ALLOWANCE_BYTES", 100)
     monkeypatch.setattr(bus, "HANDSHAKING_BYTES_MAX", 2 * len(partial))
     assert [pair.connect_outsider(partial).is_open for _ in range(3)] == [True, True, False]
@@ -134,7 +135,7 @@ def test_incomplete_first_bus_messages_share_one_budget(monkeypatch):
 def test_silent_bus_links_do_not_lock_out_members():
     cluster = monitored()
     for _ in range(bus.LINKS_MAX + 1):
-        Client(cluster, cluster.primary, BUS).link.write(PLAIN_LINK + b"\0\1")
+        Client(cluster, cluster.primary, BUS).link.write(KEYED_LINK + b"\0\1")
     assert len(cluster.primary.node.cluster.bus.describe()) < 10
 
 

@@ -18,12 +18,12 @@ def introduced(cluster, host, options):
     "options",
     [RELEASE_1_3, "listening-port 1 capa field-ends", f"listening-port 1 cluster-node-id {'a' * 40}"],
 )
-def test_a_replica_of_a_release_before_1_4_is_told_what_to_do(options):
+def test_a_replica_that_cannot_load_all_data_is_told_what_to_do(options):
     cluster, (primary,) = standalone(1)
     primary.call("SET", "k", "v")
     reply = introduced(cluster, primary, options).call("PSYNC", "?", "-1")
-    assert is_error(reply, b"NOMASTERLINK") and b"to 1.4 first" in reply
-    assert logged(primary, "to 1.4 first") == 1
+    assert is_error(reply, b"NOMASTERLINK") and b"to 2.0 first" in reply
+    assert logged(primary, "to 2.0 first") == 1
     assert not primary.node.server.primary_side.replicas
     assert primary.call("GET", "k") == b"v"
 
@@ -31,7 +31,7 @@ def test_a_replica_of_a_release_before_1_4_is_told_what_to_do(options):
 @pytest.mark.parametrize(
     "options",
     [
-        pytest.param("listening-port 1 capa field-ends capa features:132120576", id="release 1.4"),
+        pytest.param("listening-port 1 capa field-ends capa features:132120576", id="release 2.0"),
         pytest.param("listening-port 1 capa psync2", id="Redis"),
         pytest.param("listening-port 1 capa psync2 version 9.0.0", id="Valkey"),
         pytest.param("capa field-ends", id="tool"),
@@ -50,5 +50,5 @@ def test_a_refused_primary_cannot_promote_its_replica():
     cluster.until(lambda: caught_up(primary, replica), 5000)
     replication = replica.node.replication
     request = "PSYNC", replication.id, str(replication.offset + 1), "FAILOVER"
-    assert b"to 1.4 first" in introduced(cluster, replica, RELEASE_1_3).call(*request)
+    assert b"to 2.0 first" in introduced(cluster, replica, RELEASE_1_3).call(*request)
     assert replica.call("ROLE")[0] == b"slave"

@@ -101,7 +101,7 @@ class _Node:
         acl_text = load_users(server.users, world.files, options)
         self.engine = Engine(server)
         server.core = core
-        self.passwords = JoinPasswords(log, server, core, precedence, hashes)
+        self.passwords = JoinPasswords(server, core, precedence, hashes)
         files = SimpleNamespace(data_set=self.data_set, aof=SimpleNamespace(folder=folder))
         server.sharing = self.shared = SharedManager(
             world, log, server, core, self.engine, files, self.config_changes, precedence

@@ -6,18 +6,14 @@ from unittest.mock import Mock
 
 import pytest
 
-from starling.cluster.core import core as core_module
 from starling.cluster.core.effects import Address
 from starling.cluster.node.monitoring.readiness import why_not_ready
-from starling.cluster.node.shared.bus_admission import BusAdmission
 from starling.cluster.node.shared.join_passwords import JoinPasswords
-from starling.protocol.gossip.capabilities import ALL_CAPABILITIES, CLOSED_BUS
 from starling.protocol.gossip.codec import encode
-from starling.protocol.gossip.envelope import identity_of
 from starling.protocol.gossip.messages import FailureReports, Probe
 from starling.tools.sim.nodes.cluster import PORT, SimHost
 from tests.cluster.node.simulated import Cluster, crash_all, formed_cluster, logged, restart, start_all
-from tests.support.managed import stable_cluster, wait_stable
+from tests.support.managed import stable_cluster
 
 pytestmark = pytest.mark.slow
 
@@ -221,160 +217,62 @@ def test_a_proxy_that_accepts_and_closes_does_not_delay_joining():
     assert not meet(cluster, host, member, "pw")
     cluster.network.streams[address] = listener
     cluster.until(lambda: host.core.members.others, 3000)
-    assert closed([host]) == [True]
 
 
-@pytest.fixture
-def old_ids(monkeypatch):
-    """The ids of the nodes that act as release 1.4: they neither offer nor close the bus."""
-    ids = set()
-    tick, init = BusAdmission.tick, core_module.Core.__init__
-
-    def start(core, *args, **kwargs):
-        init(core, *args, **kwargs)
-        if core.me.node_id in ids:
-            core.me.capabilities = ALL_CAPABILITIES & ~CLOSED_BUS
-
-    monkeypatch.setattr(BusAdmission, "tick", lambda self: self._core.me.node_id in ids or tick(self))
-    monkeypatch.setattr(core_module.Core, "__init__", start)
-    return ids
-
-
-def downgrade(cluster, old_ids):
+def stop_as_1_4(cluster):
+    """Leaves the files of a release that had no bus keys."""
     crash_all(cluster.hosts)
     for host in cluster.hosts:
-        old_ids.add(host.node_id)
         files = host.disk.contents
         files["nodes.conf"] = re.sub(rb" busKeys \S+", b"", files["nodes.conf"])
         for name in ("nodes.conf.key", "nodes.conf.recent"):
             files.pop(name, None)
-    start_all(cluster.hosts)
-    assert_whole(cluster, cluster.hosts)
 
 
-def closed(hosts):
-    return [host.core.member_keys.is_closed for host in hosts]
-
-
-def test_a_cluster_of_1_4_is_closed_after_its_last_upgrade_even_if_its_passwords_differ(old_ids):
-    cluster = with_passwords("a", "b", "c")
-    downgrade(cluster, old_ids)
+@pytest.mark.parametrize("passwords", ["aaa", "abc", ("", "", "")], ids=["same", "different", "none"])
+def test_a_cluster_whose_files_have_no_keys_comes_together_and_stores_them(passwords):
+    cluster = with_passwords(*passwords)
+    stop_as_1_4(cluster)
     for host in cluster.hosts:
-        assert closed(cluster.hosts) == [False] * 3
-        assert takes_plaintext(cluster, host, "f" * 40)
-        old_ids.remove(host.node_id)
-        restart(host)
-        assert_whole(cluster, cluster.hosts)
-    assert not any(logged(host, "FAIL") for host in cluster.hosts[1:])
-    assert not any(takes_plaintext(cluster, host, "f" * 40) for host in cluster.hosts)
-    assert not any(logged(host, "unlike this node") for host in cluster.hosts)
+        restart(host, protected_mode="yes")
+        cluster.run(500)
+    assert_whole(cluster, cluster.hosts)
     crash_all(cluster.hosts)
     start_all(cluster.hosts)
-    assert closed(cluster.hosts) == [True] * 3
-    assert not any(takes_plaintext(cluster, host, "f" * 40) for host in cluster.hosts)
-    assert all(all(host.core.member_keys.by_id.values()) for host in cluster.hosts)
+    assert all([*map(len, host.core.member_keys.by_id.values())] == [32, 32] for host in cluster.hosts)
     assert_whole(cluster, cluster.hosts)
 
 
-def test_a_closed_bus_advises_upgrading_a_peer_of_1_4():
+@pytest.mark.parametrize("password", ["pw", ""])
+def test_a_member_without_a_stored_key_needs_the_password_once_it_has_failed(password):
     cluster = created()
-    cluster.run(10_000)
-    assert not takes_plaintext(cluster, cluster.hosts[0], cluster.hosts[1].node_id)
-    assert logged(cluster.hosts[0], "or upgrade a node of 1.4")
-
-
-def test_a_new_node_joins_a_cluster_of_1_4(old_ids):
-    cluster = created()
-    downgrade(cluster, old_ids)
-    assert meet(cluster, add(cluster), cluster.hosts[0], "pw")
-    assert_whole(cluster, cluster.hosts)
-    assert closed(cluster.hosts) == [False] * 4
-
-
-@pytest.mark.parametrize(
-    ("settings", "joins"), [({}, True), (login("pw"), False), ({"protected_mode": "yes"}, False)]
-)
-def test_a_member_of_1_4_meets_a_new_node_whose_client_port_is_open_to_it(old_ids, settings, joins):
-    cluster = formed_cluster(3, primaries=3)
-    downgrade(cluster, old_ids)
-    assert meet(cluster, cluster.hosts[0], add(cluster, **settings)) == joins
-
-
-def test_a_wiped_sole_seed_rejoins_a_cluster_of_1_4(old_ids):
-    cluster = stable_cluster(6, 1)
-    for host in cluster.hosts:
-        host.settings["cluster_seeds"] = f"{cluster.hosts[0].host}:{PORT}"
-    downgrade(cluster, old_ids)
-    (seed := cluster.hosts[0]).crash()
-    seed.disk.contents.clear()
-    seed.start()
-    cluster.until(lambda: seed.core.members.others, 10_000)
-
-
-def test_an_upgraded_member_of_an_open_bus_still_demands_the_password(old_ids):
-    cluster = stable_cluster(3, **login("pw"))
-    downgrade(cluster, old_ids)
-    wait_stable(cluster)
-    refused, admitted = add(cluster, **login("wrong")), add(cluster)
-    cluster.simulation.run_for(4000)
-    assert [bool(host.core.members.others) for host in (refused, admitted)] == [False, True]
-    assert "current password" in why_not_ready(refused.node.server)
-
-
-def test_a_member_that_missed_the_closing_returns_at_another_address(old_ids):
-    cluster = with_passwords("a", "b", "c")
-    downgrade(cluster, old_ids)
-    *others, away = cluster.hosts
-    away.crash()
-    old_ids.clear()
-    for host in others:
-        host.node.cluster.bus_admission.closed_by(identity_of(host.node_id))
-    cluster.run(5000)
-    moved = add(cluster, **login("c"))
-    moved.crash()
-    moved.disk.contents.clear()
-    moved.disk.contents.update(away.disk.contents)
-    moved.start()
-    cluster.run(5000)
-    assert closed([*others, moved]) == [True] * 3
-    assert_whole(cluster, [*others, moved])
-
-
-def test_a_member_that_was_removed_before_the_closing_joins_again(old_ids):
-    cluster = stable_cluster(4, cluster_replace_after_ms="2000", **login("pw"))
-    spare = add(cluster)
-    cluster.simulation.run_for(3000)
-    downgrade(cluster, old_ids)
-    *others, _ = cluster.hosts
-    old_id = spare.node_id
-    spare.crash()
-    old_ids.clear()
-    cluster.until(lambda: all(old_id not in host.core.peers for host in others), 60_000)
-    crash_all(others)
+    stop_as_1_4(cluster)
+    *others, late = cluster.hosts
     start_all(others)
-    cluster.until(lambda: all(closed(others)), 5000)
-    spare.start()
-    cluster.until(lambda: others[0].core.members.get(spare.node_id), 10_000)
+    cluster.until(lambda: all(host.core.peers[late.node_id].failed for host in others), 10_000)
+    restart(late, **login(password))
+    cluster.run(4000)
+    assert others[0].core.peers[late.node_id].reachable == bool(password)
 
 
-def test_a_node_with_slots_never_falls_back_to_plaintext(old_ids):
-    cluster = created()
-    downgrade(cluster, old_ids)
-    call(cluster, host := add(cluster), "pw", "CLUSTER ADDSLOTS 0")
-    assert not meet(cluster, host, cluster.hosts[0], "pw")
-
-
-def test_nodes_without_disks_upgrade_a_cluster_of_1_4(old_ids):
-    cluster = stable_cluster(6, 1, cluster_replace_after_ms="2000", **login("pw"))
-    downgrade(cluster, old_ids)
-    for host in cluster.hosts:
-        host.crash()
-        host.disk.contents.clear()
-        host.start()
-        cluster.until(lambda host=host: len(host.core.members.others) == 5 and host.core.is_ok, 60_000)
-        wait_stable(cluster)
+def test_a_secret_ends_the_wait_for_the_first_keys():
+    cluster = formed_cluster(3, primaries=3, cluster_secret="s" * 16, **FAST)
+    stop_as_1_4(cluster)
+    start_all(cluster.hosts)
     assert_whole(cluster, cluster.hosts)
-    assert closed(cluster.hosts) == [True] * 6
+    assert all(b" busKeys - " in host.disk.contents["nodes.conf"] for host in cluster.hosts)
+
+
+def test_an_open_bus_is_refused_and_nodes_conf_stays_usable_for_it():
+    cluster = created()
+    stop_as_1_4(cluster)
+    (host := cluster.hosts[0]).start()
+    cluster.run(10_000)
+    assert not takes_plaintext(cluster, host, cluster.hosts[1].node_id)
+    assert logged(host, "Start this node with its former release again") == 1
+    assert "open bus" in why_not_ready(host.node.server)
+    assert call(cluster, host, "pw", "CLUSTER SAVECONFIG") == b"OK"
+    assert b"busKeys" not in host.disk.contents["nodes.conf"]
 
 
 def test_a_node_that_only_client_certificates_protect_admits_no_new_node():

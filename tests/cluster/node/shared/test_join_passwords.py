@@ -52,7 +52,6 @@ def test_only_a_node_with_the_password_joins(is_sharded, is_shared):
     members = cluster.hosts[:]
     if is_shared:
         call(cluster, "", "CLUSTER SHARED CONFIG SET requirepass pw")
-    proofs = [core_of(host).outbox.messages_sent.get("password-proof") for host in members]
     seedless = {"cluster_seeds": f"10.0.0.99:{PORT}"}
     refused = [add(cluster), add(cluster, "wrong"), add(cluster, **seedless), add(cluster, **seedless)]
     assert refused[2].call("CLUSTER", "MEET", members[0].host, str(PORT)) == b"OK"
@@ -62,7 +61,6 @@ def test_only_a_node_with_the_password_joins(is_sharded, is_shared):
         assert "current password" in why_not_ready(host.node.server)
         assert 1 <= logged(host, "refuses this node") <= len(members)
     assert any(logged(host, "it knows no valid password") for host in members)
-    assert [core_of(host).outbox.messages_sent.get("password-proof") for host in members] == proofs
     refused[0].call("CONFIG", "SET", "requirepass", "pw", "masterauth", "pw")
     assert joined(cluster, refused[0]) == [True]
 

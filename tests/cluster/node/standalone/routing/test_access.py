@@ -2,10 +2,8 @@
 
 import pytest
 
-from starling.cluster.node.shared.bus_admission import BusAdmission
-from starling.protocol.gossip.envelope import RELAY_LINK
 from tests.cluster.node.simulated import restart
-from tests.cluster.node.standalone.clients import BUS, Client
+from tests.cluster.node.standalone.clients import Client
 from tests.cluster.node.standalone.routing.cluster import Routed, ask
 
 pytestmark = pytest.mark.slow
@@ -14,15 +12,6 @@ pytestmark = pytest.mark.slow
 @pytest.fixture(scope="module")
 def cluster():
     return Routed()
-
-
-def test_an_open_bus_accepts_no_tunnel_past_client_certificates():
-    cluster = Routed(standalone_port="0")
-    cluster.shards[0].node.options.port = 0
-    stranger = Client(cluster, cluster.shards[0], BUS)
-    stranger.link.write(RELAY_LINK)
-    cluster.until(lambda: stranger.is_closed, 1000)
-    assert not (stranger.data or cluster.shards[0].core.settings.relay_key)
 
 
 def test_only_one_founder_needs_the_port():
@@ -40,27 +29,6 @@ def test_an_entry_node_without_a_password_gives_no_access_to_an_owner_with_one()
     cluster.shards[1].call("CONFIG", "SET", "requirepass", "theirs")
     (reply,) = ask(cluster.plain(), f"INCR {cluster.shard_keys()[1]}")
     assert b"needs a password on the key's node" in reply
-
-
-@pytest.mark.parametrize("has_tunnel", [False, True])
-def test_on_an_open_bus_an_entry_node_must_know_a_password_of_the_owner(has_tunnel, monkeypatch):
-    cluster = Routed()
-    monkeypatch.setattr(BusAdmission, "_are_all_upgraded", lambda _self: False)
-    for host in cluster.hosts:
-        host.core.member_keys.open()
-        host.node.cluster.bus.set_secrets((), by_tls=False)
-    (entry, owner, _), key = cluster.shards, cluster.shard_keys()[1]
-    if has_tunnel:
-        assert cluster.plain().call("GET", key) is None
-    admin, relay_key = cluster.client(entry.host), owner.core.settings.relay_key
-    admin.call("CONFIG", "SET", "requirepass", "mine")
-    owner.call("CONFIG", "SET", "requirepass", "theirs")
-    cluster.until(lambda: not has_tunnel or owner.core.settings.relay_key != relay_key, 2000)
-    client = cluster.plain()
-    _, *errors = ask(client, "AUTH mine", f"INCR {key}", "CLIENT KILL USER default TYPE pubsub")
-    assert all(b"knows no password" in each for each in errors)
-    admin.call("CONFIG", "SET", "masterauth", "theirs")
-    assert client.call("INCR", key) == 1
 
 
 def test_new_passwords_disturb_no_client():
