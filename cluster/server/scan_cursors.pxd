@@ -9,11 +9,11 @@ cdef class ScanCursors:
     cdef object _moves
 
     @cython.locals(moves=cython.int)
-    cpdef unsigned long long fingerprint(self, int slot) except? 0
+    cpdef Py_ssize_t fingerprint(self, int slot) except -1
     @cython.locals(size=cython.int, one=cython.ulonglong, fingerprint=cython.ulonglong)
-    cpdef long long cursor(self, int slot, long long position, int bits) except -1
+    cpdef Py_ssize_t cursor(self, int slot, long long position, int bits) except -1
     @cython.locals(rest=cython.ulonglong, one=cython.ulonglong)
-    cpdef long long position(self, int slot, unsigned long long cursor, int bits) except -1
+    cpdef Py_ssize_t position(self, int slot, unsigned long long cursor, int bits) except -1
 
 
 cpdef bint awaits_other_node(unsigned long long cursor, long long position) except -1
