@@ -44,6 +44,7 @@ from starling.cluster.core.identity.witness import Witness
 from starling.cluster.core.membership.addresses import Addresses
 from starling.cluster.core.membership.capabilities import CapabilityExchange
 from starling.cluster.core.membership.database_switch import DatabaseSwitch
+from starling.cluster.core.membership.forgetting import Forgetting
 from starling.cluster.core.membership.members import Membership, MembershipListener
 from starling.cluster.core.membership.probe import ProbeListener, Prober
 from starling.cluster.core.membership.suspicion import Suspicion
@@ -100,8 +101,9 @@ class Components:
         )
         self.bursts = ClaimBursts(env, outbox, members, self.gossip)
         self.anti_entropy = AntiEntropy(
-            env, outbox, members, self.stats, self.round_trip, self.gossip, self.bursts, self.merge
-        )
+            env, outbox, members, state.tombstones, self.stats, self.round_trip, self.gossip, self.bursts,
+            self.merge,
+        )  # fmt: skip
         slot_states = TemporaryStates()
         self.announcer = Announcer(env, outbox, members, self.gossip, self.bursts, slot_states)
 
@@ -128,10 +130,13 @@ class Components:
             self.config_epoch, self.roles,
         )  # fmt: skip
         self.membership = Membership(
-            env, outbox, members, slot_map, epochs, management, self.gossip, self.announcer, self.addresses,
-            self.slots, self.roles, self.anti_entropy,
+            env, outbox, members, slot_map, epochs, management, state.tombstones, self.gossip, self.announcer,
+            self.addresses, self.slots, self.roles, self.anti_entropy,
             MembershipListener(self._member_changed, self._merge_claim, self._forgotten),
         )  # fmt: skip
+        self.forgetting = Forgetting(
+            env, outbox, members, voters, slot_map, local_copy, state.tombstones, self.membership.remove
+        )
         self.discovery = Discovery(
             env, outbox, members, voters, slot_map, local_copy, management, self.membership, self.addresses,
             self.announcer, self.roles, self._start_over,
@@ -342,6 +347,7 @@ class Components:
         self.autopilot.restore(loaded.autopilot)
         self._state.members.restore(loaded.peers)
         self._state.member_keys.restore(loaded.bus_keys, self._state.members.others)
+        self._state.tombstones.restore(loaded.tombstones)
         self.restart.restore(loaded.peers)
         self._state.slot_map.marks.restore(loaded.migrating, loaded.importing)
         self._state.slot_map.add_departed(loaded.departed)

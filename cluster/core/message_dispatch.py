@@ -99,8 +99,10 @@ class MessageDispatch:
             case bus.Update():
                 self._to.merge(message.claim, peer)
             case bus.ViewRequest():
+                self._to.forgetting.receive(message.tombstones)
                 self._to.anti_entropy.receive_request(peer, message)
             case bus.View():
+                self._to.forgetting.receive(message.tombstones)
                 self._to.anti_entropy.receive_view(peer, message)
             case bus.TakeOverRequest():
                 self._to.manual.receive_take_over_request(peer, message)

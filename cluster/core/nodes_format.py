@@ -23,6 +23,7 @@ Source: https://redis.io/docs/latest/commands/cluster-nodes/
 - `handOverEpoch`: this node raises currentEpoch when it hands over a slot (slots/forgotten.py).
 - `databases`: every member has had several databases (membership/database_switch.py).
 - `busKeys`: the members' public keys (state/member_keys.py).
+- `forgotten`: the nodes that CLUSTER FORGET has removed (state/tombstones.py).
 - `clusterId`: the cluster's id.
 - `founding`: during a founding, the seeds' ids, the founder's first. `committed` is 1 once the seed cannot
   give it up.
@@ -48,9 +49,10 @@ from starling.cluster.core.state import parts
 from starling.cluster.core.state.granted_votes import GrantedVotes
 from starling.cluster.core.state.member_keys import keys_from_text
 from starling.cluster.core.state.state import State
+from starling.cluster.core.state.tombstones import tombstones_from_text
 from starling.cluster.core.state.voters import SavedVoterList
 from starling.protocol.gossip import slotset
-from starling.protocol.gossip.messages import VERSION_MAX, SyncRecord, VoterList
+from starling.protocol.gossip.messages import VERSION_MAX, SyncRecord, Tombstone, VoterList
 
 _UNSHARDED = "cluster-unsharded:"
 """Precedes the incarnation in an unsharded cluster."""
@@ -186,6 +188,8 @@ def saved_text(state: State) -> str:
         lines[-1] += " databases 1"
     if state.member_keys.are_saved and state.members.others:
         lines[-1] += f" busKeys {state.member_keys.to_text()}"
+    if state.tombstones.entries:
+        lines[-1] += f" forgotten {state.tombstones.text}"
     if state.votes.records:
         lines[-1] += f" inSync {records_text.to_text(state.votes.records.values())}"
     if shards := records_text.shards_to_text(state.votes.records.values()):
@@ -246,6 +250,7 @@ class SavedView:
     has_hand_over_epoch: bool = False
     allows_databases: bool = False
     bus_keys: dict[str, bytes] | None = None
+    tombstones: list[Tombstone] = field(default_factory=list)
     promise_ms: int = 0
     sync_records: dict[str, SyncRecord] = field(default_factory=dict)
     granted_votes: GrantedVotes = field(default_factory=GrantedVotes)
@@ -364,6 +369,10 @@ class _Parser:
             view.bus_keys = keys_from_text(pairs["busKeys"]) if "busKeys" in pairs else None
         except ValueError as error:
             raise self._fail(f"bad busKeys: {error}") from error
+        try:
+            view.tombstones = tombstones_from_text(pairs.get("forgotten", ""))
+        except ValueError as error:
+            raise self._fail(f"bad forgotten: {error}") from error
         view.cluster_id = self._id(pairs["clusterId"]) if "clusterId" in pairs else ""
         view.served_id = self._id(pairs["servedId"]) if "servedId" in pairs else ""
         view.has_hand_over_epoch = "handOverEpoch" in pairs

@@ -39,7 +39,7 @@ _REASONS: Final = {
     "Logs and events name a node by its id and address.": "cluster-announce-human-nodename",
     "Gossip follows `cluster-node-timeout` and `cluster-gossip-fanout`.": "cluster-ping-interval "
     "cluster-message-gossip-perc",
-    "CLUSTER FORGET always bans a node for 60 s.": "cluster-blacklist-ttl",
+    "CLUSTER FORGET lasts until CLUSTER MEET.": "cluster-blacklist-ttl",
     "A manual failover always times out after 5 s.": "cluster-manual-failover-timeout",
     "A node never acts on a vote or epoch that it could not save to nodes.conf.": ""
     "cluster-config-save-behavior",

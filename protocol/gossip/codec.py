@@ -53,6 +53,7 @@ from starling.protocol.gossip.fields import (
 from starling.protocol.gossip.identity import Finding, IdCheck, IdInUse, IdStatus
 from starling.protocol.gossip.messages import (
     FACT_KINDS,
+    TOMBSTONES_MAX,
     VERSION_MAX,
     Ack,
     AddressHint,
@@ -101,6 +102,7 @@ from starling.protocol.gossip.messages import (
     SuspectFact,
     SyncRecord,
     TakeOverRequest,
+    Tombstone,
     UnknownMessage,
     Update,
     View,
@@ -212,6 +214,8 @@ _SYNC_RECORD = record(SyncRecord, _SYNC_FIELDS)
 _SHARD_RECORD = record(SyncRecord, {**_SYNC_FIELDS, "shard_id": OPTIONAL_ID})
 _NODE_IDS = many(NODE_ID, _ITEMS_MAX)
 _VOTER_LIST = record(VoterList, {"ballot": VERSION, "version": VERSION, "ids": _NODE_IDS})
+_TOMBSTONE = record(Tombstone, {"node_id": NODE_ID, "generation": VERSION, "serial": VERSION})
+_TOMBSTONES = {"tombstones": many(_TOMBSTONE, TOMBSTONES_MAX)}
 _BY_VOTER = {"voters_version": VERSION}
 _LEASE = record(Lease, {"primary_id": OPTIONAL_ID, "remaining_ms": VERSION})
 _PROBE = {"number": U32, "view": U64, "offset": U64, "accused": VERSION}
@@ -368,7 +372,7 @@ _LAYOUTS: dict[int, Layout] = {
     20: Layout(PublishAck, {"first": U64, "last": U64}),
     123: Layout(PublishLoss, {"node_id": NODE_ID, "number": U64, "age_ms": U64}),
     124: Layout(PublishLossAck, {"node_id": NODE_ID, "number": U64}),
-    21: Layout(ViewRequest, {"hashes": many(U64, _PARTS_MAX), "spread": FLAG}),
+    21: Layout(ViewRequest, {"hashes": many(U64, _PARTS_MAX), "spread": FLAG}, added=_TOMBSTONES),
     22: Layout(
         View,
         {
@@ -378,6 +382,7 @@ _LAYOUTS: dict[int, Layout] = {
             "more": FLAG,
             "spread": FLAG,
         },
+        added=_TOMBSTONES,
     ),
     **AUTOPILOT_LAYOUTS,
     **SHARED_LAYOUTS,

@@ -796,6 +796,22 @@ class OwnerConfirmed(Message):
     voters_version: int = 0
 
 
+TOMBSTONES_MAX = 4096
+
+
+@value
+class Tombstone:
+    """The latest decision about a node that CLUSTER FORGET has removed.
+
+    `generation` rises with each one. It is odd while the node is removed, and even once it has been added
+    again. `serial` orders the tombstones of all nodes, so that every member drops the same oldest ones.
+    """
+
+    node_id: str
+    generation: int
+    serial: int
+
+
 @value
 class ViewRequest(Message):
     """Asks the receiver for the cluster state on which the two nodes differ, to repair missed gossip.
@@ -811,6 +827,7 @@ class ViewRequest(Message):
     kind: ClassVar[str] = "view-req"
     hashes: tuple[int, ...]
     spread: bool
+    tombstones: tuple[Tombstone, ...] = ()
 
 
 @value
@@ -825,7 +842,7 @@ class View(Message):
     3. The first node sends back the facts of which it has newer versions, in a View with `count` 0.
 
     `spread` is set when two clusters are being joined. It asks the receiver to gossip the facts that it
-    learns.
+    learns. Step 2 has the sender's `tombstones`, unless they equal those of the request.
     """
 
     kind: ClassVar[str] = "view"
@@ -834,6 +851,7 @@ class View(Message):
     parts: tuple[int, ...]
     more: bool
     spread: bool
+    tombstones: tuple[Tombstone, ...] = ()
 
 
 @value

@@ -30,6 +30,7 @@ from starling.cluster.server.index_definitions import forget_definitions
 from starling.cluster.spec.command import command, container
 from starling.cluster.spec.errors import SYNTAX, CommandError
 from starling.cluster.spec.options import BUS_PORT_OFFSET
+from starling.cluster.spec.uncertain import Uncertain
 from starling.protocol.resp.types import ErrorReply, Reply, Status
 
 ADMIN = "ADMIN STALE NO_ASYNC_LOADING"
@@ -104,8 +105,8 @@ def cluster_meet(ctx: Context, host: bytes, port_text: bytes, *more: bytes) -> R
 
 @command("CLUSTER FORGET", "node-id", group="cluster", since="3.0.0", flags=ADMIN)
 def cluster_forget(ctx: Context, node_id: bytes) -> Reply:
-    """Removes a node from the member list and bans it for one minute."""
-    return run_admin_command(ctx, Forget(text(node_id)))
+    """Removes a node from the cluster, until CLUSTER MEET adds it again."""
+    return _once_saved(ctx, run_admin_command(ctx, Forget(text(node_id))), Uncertain.NOT_STORED.error)
 
 
 @command("CLUSTER REPLICATE", "node-id", group="cluster", since="3.0.0", flags=ADMIN)
@@ -186,13 +187,15 @@ def cluster_saveconfig(ctx: Context) -> Reply:
     if ctx.server.host.info_fields("cluster").get("cluster_config_save_status") == "err":
         raise CommandError("ERR error saving the cluster node config: the last write has failed")
     reply = run_admin_command(ctx, SaveConfig())
+    return _once_saved(
+        ctx, reply, lambda cause: ErrorReply(b"ERR error saving the cluster node config: " + cause)
+    )
+
+
+def _once_saved(ctx: Context, reply: Reply, failure: Callable[[bytes], Reply]) -> Reply:
+    """Holds the reply until nodes.conf is on disk. A transaction or script cannot wait for that."""
 
     def submit(done: Callable[[Reply], None]) -> None:
-        def saved(error: str) -> None:
-            done(
-                ErrorReply(f"ERR error saving the cluster node config: {error}".encode()) if error else reply
-            )
-
-        ctx.server.host.when_config_saved(saved)
+        ctx.server.host.when_config_saved(lambda error: done(failure(error.encode()) if error else reply))
 
     return reply if ctx.server.runner.is_nested() else await_agreement(ctx, submit)

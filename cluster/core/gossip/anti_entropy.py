@@ -43,6 +43,7 @@ from starling.protocol.gossip.messages import (
     FactKey,
     FailFact,
     MemberFact,
+    Tombstone,
     UnknownFact,
     View,
     ViewRequest,
@@ -82,6 +83,7 @@ class AntiEntropy:
     _env: parts.Environment
     _outbox: parts.Outbox
     _members: parts.Members
+    _tombstones: parts.Tombstones
     _stats: GossipStats
     _round_trip: RoundTrip
     _gossip: Gossip
@@ -155,7 +157,8 @@ class AntiEntropy:
 
     def _ask(self, peer: Peer, *, spread: bool) -> None:
         hashes = self._members.view.parts(parts_for(len(self._members.ids), MEMBERS_PER_PART))
-        self._outbox.send(peer, ViewRequest(*self._outbox.header(), hashes, spread), reliable=True)
+        request = ViewRequest(*self._outbox.header(), hashes, spread, self._tombstones.entries)
+        self._outbox.send(peer, request, reliable=True)
 
     def receive_request(self, source: Peer, message: ViewRequest) -> None:
         count = len(message.hashes)
@@ -177,7 +180,8 @@ class AntiEntropy:
             sent.append(part)
             facts += found
         more = len(sent) < len(differing)
-        self._send_view(source, facts, count, tuple(sent), more=more, spread=message.spread)
+        tombstones = () if message.tombstones == self._tombstones.entries else self._tombstones.entries
+        self._send_view(source, facts, count, tuple(sent), tombstones, more=more, spread=message.spread)
 
     def receive_view(self, source: Peer, message: View) -> None:
         """Merges the membership, slot and FAIL updates that a member has sent from its view of the cluster.
@@ -196,7 +200,7 @@ class AntiEntropy:
             for fact in news:
                 self._gossip.spread(fact, (source.node_id,))
         if newer:
-            self._send_view(source, newer, 0, (), more=False, spread=message.spread and bool(news))
+            self._send_view(source, newer, 0, (), (), more=False, spread=message.spread and bool(news))
         if is_answer and message.more and (news or newer):
             self._ask(source, spread=message.spread)
 
@@ -215,6 +219,7 @@ class AntiEntropy:
         facts: Iterable[Fact],
         count: int,
         indexes: tuple[int, ...],
+        tombstones: tuple[Tombstone, ...],
         *,
         more: bool,
         spread: bool,
@@ -226,7 +231,7 @@ class AntiEntropy:
         """
         order = (MemberFact, ClaimFact, FailFact)
         ordered = tuple(sorted(facts, key=lambda fact: order.index(type(fact))))
-        view = View(*self._outbox.header(), ordered, count, indexes, more, spread)
+        view = View(*self._outbox.header(), ordered, count, indexes, more, spread, tombstones)
         self._outbox.send(peer, view, reliable=True)
 
     def _facts(self, part: int, count: int) -> Iterator[Fact]:

@@ -37,7 +37,6 @@ from starling.protocol.gossip.discovery import MeetRefused
 from starling.protocol.gossip.messages import ClaimFact, Meet, MemberFact, Message, Welcome, is_credible
 from starling.protocol.values import value
 
-FORGET_BAN_MS = 60_000
 HANDSHAKE_MIN_MS = 1000
 MEET_PERIOD_MS = 200
 CONFIRM_PERIOD_MS = 1000
@@ -85,6 +84,7 @@ class Membership:
     _slot_map: parts.SlotMap
     _epochs: parts.Epochs
     _management: parts.Management
+    _tombstones: parts.Tombstones
     _gossip: Gossip
     _announcer: Announcer
     _addresses: Addresses
@@ -96,7 +96,6 @@ class Membership:
     def __post_init__(self) -> None:
         self._me, self._settings = self._members.me, self._env.settings
         self.refusals = BusRefusals(self._env)
-        self._banned: dict[str, int] = {}
         self._next_meet_ms: int | None = None
         self._next_warning_ms = 0
         self._offered_id = ""
@@ -363,7 +362,9 @@ class Membership:
 
     def _add_member(self, source: Address, message: Meet | Welcome) -> None:
         fact = message.member
-        self._banned.pop(fact.node_id, None)
+        if not self._members.others:
+            self._tombstones.clear()  # If this node has forgotten all others, it must not remove them now.
+        self._tombstones.record(fact.node_id, is_removed=False)
         if message.cluster_id and self._management.is_blank:
             self._management.join(message.cluster_id)
         self._epochs.see(message.epoch)
@@ -434,34 +435,30 @@ class Membership:
             self._roles.emit_role()
 
     def _is_banned(self, node_id: str) -> bool:
-        if node_id in self._management.removed:
-            return True
-        until_ms = self._banned.get(node_id)
-        if until_ms is not None and until_ms <= self._env.now_ms:
-            del self._banned[node_id]
-            return False
-        return until_ms is not None
+        is_forgotten = node_id in self._tombstones.removed_ids and node_id not in self._members.peers
+        return is_forgotten or node_id in self._management.removed
 
     # Admin commands
 
     def forget(self, node_id: str) -> None:
         """Runs CLUSTER FORGET. Raises CommandRefused.
 
-        As in Redis, only this node forgets the member, and it ignores gossip about it for a minute.
+        The other members follow (forgetting.py), and only a handshake adds the node again.
         """
         peer = self._members.peers.get(node_id)
+        if peer is None and node_id in self._tombstones.removed_ids:
+            self._outbox.save(durable=True)
+            return  # As in Redis 7.2, because a loop over all nodes races with the gossip.
         if peer is None:
             raise CommandRefused(f"ERR Unknown node {node_id}")
         if peer is self._me:
             raise CommandRefused("ERR I tried hard but I can't forget myself...")
         if self._me.is_replica and self._me.primary_id == node_id:
             raise CommandRefused("ERR Can't forget my master!")
-        self._banned[node_id] = self._env.now_ms + FORGET_BAN_MS
-        self._cancel_expired(peer)
-        self._unconfirmed.pop(node_id, None)
-        self._applicants.pop(node_id, None)
-        self._remove(peer)
-        self._outbox.save(now=True)
+        if not peer.handshake:
+            self._tombstones.record(node_id, is_removed=True)
+        self.remove(peer)
+        self._outbox.save(durable=True)
 
     def drop_removed(self) -> None:
         """Forgets the members that the cluster has removed for good.
@@ -473,11 +470,14 @@ class Membership:
             self._applicants.pop(node_id, None)
             peer = self._members.get(node_id)
             if peer is not None and node_id != self._me.primary_id:
-                self._remove(peer)
-                self._outbox.save(now=True)
+                self.remove(peer)
 
-    def _remove(self, peer: Peer) -> None:
+    def remove(self, peer: Peer) -> None:
         outbox = self._outbox
+        outbox.save(now=True)
+        self._cancel_expired(peer)
+        self._unconfirmed.pop(peer.node_id, None)
+        self._applicants.pop(peer.node_id, None)
         self._redirect_open_slots(peer)
         self._members.remove(peer)
         self._gossip.forget(peer.node_id)
@@ -513,6 +513,7 @@ class Membership:
         self._roles.abandon_failover()
         self._slots.clear()
         self._gossip.clear()
+        self._tombstones.clear()
         # Former members accept any message with our id, so with that id we could mix two clusters.
         is_hard = command.hard or bool(self._management.cluster_id)
         self._management.leave()

@@ -9,5 +9,6 @@ from starling.cluster.core.state.members import Members as Members
 from starling.cluster.core.state.outbox import Outbox as Outbox
 from starling.cluster.core.state.promises import Promises as Promises
 from starling.cluster.core.state.slot_map import SlotMap as SlotMap
+from starling.cluster.core.state.tombstones import Tombstones as Tombstones
 from starling.cluster.core.state.voters import Voters as Voters
 from starling.cluster.core.state.votes import Votes as Votes

@@ -14,6 +14,7 @@ from starling.cluster.core.state.members import Members
 from starling.cluster.core.state.outbox import Outbox
 from starling.cluster.core.state.promises import Promises
 from starling.cluster.core.state.slot_map import SlotMap
+from starling.cluster.core.state.tombstones import Tombstones
 from starling.cluster.core.state.voters import Voters
 from starling.cluster.core.state.votes import Votes
 from starling.protocol.data_state import DataStatus
@@ -29,6 +30,7 @@ class State:
         self.members = members = Members(env, outbox, me, base)
         self.identity = Identity(outbox)
         self.member_keys = MemberKeys(outbox)
+        self.tombstones = Tombstones(outbox)
         self.voters = Voters(env, outbox, members)
         self.slot_map = SlotMap(outbox, members, base)
         self.epochs = Epochs(outbox, me, base.current_epoch)

@@ -31,6 +31,7 @@ facts = members | claims | suspects | fails
 failure_reports = st.builds(bus.FailureReport, ids, versions, u32, u32)
 report_groups = st.builds(bus.FailureReportGroup, bitmaps, st.lists(failure_reports, max_size=4).map(tuple))
 rumors = st.builds(bus.Rumor, facts, u32, u64, st.just("") | ids)
+tombstones = st.lists(st.builds(bus.Tombstone, ids, versions, versions), max_size=3).map(tuple)
 many_ids = st.lists(ids, max_size=4).map(tuple)
 sync_records = st.builds(bus.SyncRecord, ids, versions, versions, versions, many_ids)
 rumor_acks = st.builds(bus.RumorAck, st.booleans(), u64)
@@ -169,7 +170,9 @@ messages: st.SearchStrategy[bus.Message] = st.one_of(
     st.builds(bus.MigrationStatus, ids, versions, ids, slots, st.integers(0, 5), versions, claims),
     st.builds(bus.OwnerCheck, ids, versions, ids, slots, claims),
     st.builds(bus.OwnerConfirmed, ids, versions, ids, versions, many_ids),
-    st.builds(bus.ViewRequest, ids, versions, st.lists(u64, max_size=5).map(tuple), st.booleans()),
+    st.builds(
+        bus.ViewRequest, ids, versions, st.lists(u64, max_size=5).map(tuple), st.booleans(), tombstones
+    ),
     st.builds(
         bus.View,
         ids,
@@ -179,6 +182,7 @@ messages: st.SearchStrategy[bus.Message] = st.one_of(
         st.lists(u32, max_size=5).map(tuple),
         st.booleans(),
         st.booleans(),
+        tombstones,
     ),
     st.builds(bus.TakeOverRequest, ids, versions),
     st.builds(bus.PauseRequest, ids, versions),

@@ -14,10 +14,12 @@ from starling.tools.lib.client.connection import (
     ServerError,
     UnreachableError,
     config,
+    info,
     parse_fields,
     show,
 )
 from starling.tools.lib.client.refusals import Refusal, ignoring
+from starling.tools.lib.client.releases import is_oldest_release
 from starling.tools.lib.client.waiting import wait_until, when_loaded
 from starling.tools.lib.console.interrupts import if_unfinished
 from starling.tools.lib.errors import AdminError
@@ -62,8 +64,8 @@ def _join(
 ) -> None:
     host, port = resolve(client.address)
     bus_port = bus_port_of(client)
-    # Send MEET from every node. One is normally enough, but if the node was removed recently, the others
-    # ignore gossip about it for a minute after CLUSTER FORGET.
+    # Send MEET from every node. One is normally enough, but after CLUSTER FORGET, Redis and release 2.0
+    # ignore gossip about the node for a minute.
     for member in cluster.members:
         when_loaded(partial(cluster.client(member).call, "CLUSTER", "MEET", host, port, bus_port), report)
     clients = [*(cluster.client(member) for member in cluster.members), client]
@@ -196,7 +198,7 @@ def del_node(cluster: Cluster, member: Member, report: Callable[[str], None]) ->
         replica.primary_id = primary.id
     _forget_everywhere(cluster, member, others, report)
     save_views(map(cluster.client, others))
-    for missed in cluster.absent.values():
+    for missed in () if _spreads_removals(cluster, others) else cluster.absent.values():
         if missed.id != member.id and all(missed.address) and "handshake" not in missed.flags:
             report(
                 f"[WARNING] {missed.title} does not answer, and still lists the node. If it comes back, run "
@@ -215,6 +217,14 @@ def del_node(cluster: Cluster, member: Member, report: Callable[[str], None]) ->
         report(f"{member.title} was forgotten but not reset: {error}")
 
 
+def _spreads_removals(cluster: Cluster, members: list[Member]) -> bool:
+    """Redis and release 2.0 do not tell a member that returns. One that is down is taken to be like these."""
+    with suppress(AdminError):
+        servers = (info(cluster.client(each), "server") for each in members)
+        return all("starling_version" in each and not is_oldest_release(each) for each in servers)
+    return False
+
+
 def _forget_everywhere(
     cluster: Cluster, member: Member, others: list[Member], report: Callable[[str], None]
 ) -> None:
@@ -224,7 +234,7 @@ def _forget_everywhere(
         try:
             wait_until(f"{other.title} to forget it", forget, _WAIT_S, report)
         except AdminError:
-            # The member may be about to get slots. Nodes that ignore it for a minute would be down meanwhile.
+            # The member may be about to get slots. Nodes that have forgotten it would then be down.
             for each in others[:index] if member.id not in cluster.absent else ():
                 with suppress(AdminError):
                     bus_port = bus_port_of(cluster.client(member))

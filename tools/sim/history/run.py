@@ -7,7 +7,7 @@ from functools import partial
 from itertools import product
 
 from starling.cluster.core.failover.handover.step_down import PROBATION_MAX_MS
-from starling.cluster.core.membership.members import FORGET_BAN_MS
+from starling.cluster.core.membership.forgetting import OBJECTION_MS
 from starling.protocol.gossip.autopilot_state import Shape
 from starling.protocol.keyslot import key_slot
 from starling.tools.sim.history import migrations
@@ -104,9 +104,9 @@ class _RunByHand(Run[RunState, Outcome]):
         state = self._state
         self._await_tools()
         state.later(1500, self._replace_lost_replicas)
-        # A removed node that was added again during a partition is ignored until its ban ends.
-        self._use_every_key("unreachable without fix", 0 if self._all_know_each_other() else FORGET_BAN_MS)
-        state.wait("did not recover", self._unhealthy, RECOVERY_MS + FORGET_BAN_MS)
+        # A node that was elected during its removal returns only when the members cancel that.
+        self._use_every_key("unreachable without fix", 0 if self._all_know_each_other() else OBJECTION_MS)
+        state.wait("did not recover", self._unhealthy, RECOVERY_MS + OBJECTION_MS)
         # A source waits for `repl-timeout` if the target has lost the replica that must acknowledge the keys.
         patience_ms = RECOVERY_MS + state.cluster.options().repl_timeout * 1000
         state.wait("migration does not end", partial(migrations.unfinished, state), patience_ms)

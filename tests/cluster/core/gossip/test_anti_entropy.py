@@ -140,10 +140,9 @@ def test_views_converge_even_if_every_rumor_is_lost() -> None:
     cluster.core("n1")._components.announcer.claim()
     cluster.core("n1")._components.gossip.clear()
     cluster.heal()
-    cluster.run(70_000)
-    took_ms = cluster.until(cluster.agree, 5000)
-    assert took_ms < 5000
-    assert len(cluster.core("n1").members.others) == 5
+    cluster.kill("n6")
+    cluster.until(cluster.agree, 5000)
+    assert {len(each.core.members.others) for each in cluster.running()} == {4}
 
 
 def test_views_converge_after_a_partition_whose_sides_marked_each_other_fail() -> None:

@@ -124,7 +124,7 @@ def test_a_replica_reconnects_when_its_primarys_address_changes() -> None:
     assert any(getattr(effect, "host", None) == "10.0.0.77" for effect in effects)
 
 
-def test_gossip_does_not_bring_back_a_forgotten_node_for_a_minute() -> None:
+def test_gossip_does_not_bring_back_a_forgotten_node() -> None:
     core = make_core(members=2)
     assert any(isinstance(effect, Persist) for effect in execute(core, Forget(node_id(2))))
     news = rumor(1, bus.MemberFact(node_id(2), 9, "10.0.0.1", 7102, 17102))
@@ -132,7 +132,7 @@ def test_gossip_does_not_bring_back_a_forgotten_node_for_a_minute() -> None:
     assert node_id(2) not in core.peers
     core.state.env.now_ms += 60_000
     deliver(core, 1, news)
-    assert node_id(2) in core.peers
+    assert node_id(2) not in core.peers
 
 
 def test_forget_refuses_myself_my_primary_and_unknown_nodes() -> None:

@@ -204,3 +204,15 @@ def test_a_primary_that_survives_a_failed_save_hands_over_if_the_others_can_save
     cluster.run(2 * TIMEOUT_MS)
     assert cluster.alive() == cluster.hosts
     assert cluster.owner() is (cluster.replica if is_alone else cluster.primary)
+
+
+def test_forget_is_acknowledged_only_once_it_is_on_disk():
+    cluster = sharded(cluster_sick_failover="yes")
+    host, gone = cluster.replicas
+    client, request = cluster.client(host.host), ("CLUSTER", "FORGET", gone.node_id)
+    set_fault([host], "read-only")
+    assert client.call(*request).startswith(b"UNCERTAIN ")
+    set_fault([host], "")
+    cluster.run(3000)
+    assert client.call(*request) == b"OK"
+    assert f"forgotten {gone.node_id}:1:".encode() in host.disk.contents["nodes.conf"]

@@ -109,18 +109,37 @@ def test_a_primary_without_slots_does_not_wait_for_a_replica_that_was_removed(st
     assert moving.call("GET", KEY) == b"kept"
 
 
-def test_a_primary_with_slots_waits_until_del_node_is_repeated(starling, moving):
+def test_a_primary_with_slots_learns_that_its_replica_was_removed(starling, moving):
     primary, replica = moving.source, moving.source_replica
     crash_all([primary, replica])
-    removed = starling(moving.cluster, f"del-node {address(moving.third)} {id_of(replica)} --yes", code=0)
-    again = f"del-node {address(primary)} {id_of(replica)}"
-    assert f"`starling {again}`" in removed.out
+    starling(moving.cluster, f"del-node {address(moving.third)} {id_of(replica)} --yes", code=0)
     primary.start()
-    moving.until(lambda: logged(primary, "Not serving until replica"))
-    assert "has restarted and does not serve yet" in starling(moving.cluster, again, code=1).err
-    starling(moving.cluster, f"{again} --yes", code=0)
+    moving.until(lambda: core_of(primary).local_copy.is_comparing_data)
     moving.until(lambda: core_of(primary).is_ok)
     assert not knowing(moving, replica)
+
+
+def test_del_node_asks_before_it_removes_the_replica_that_a_primary_waits_for(starling, moving):
+    primary, replica = moving.source, moving.source_replica
+    crash_all([primary, replica])
+    primary.start()
+    moving.until(lambda: logged(primary, "Not serving until replica"))
+    line = f"del-node {address(primary)} {id_of(replica)}"
+    assert "has restarted and does not serve yet" in starling(moving.cluster, line, code=1).err
+    starling(moving.cluster, f"{line} --yes", code=0)
+    moving.until(lambda: core_of(primary).is_ok)
+
+
+def test_a_mistaken_forget_of_the_only_copy_loses_no_key(moving):
+    primary, replica = moving.source, moving.source_replica
+    moving.until(lambda: replica.call("DBSIZE") == 1)
+    primary.crash()
+    for name in [name for name in primary.disk.contents if not name.startswith("nodes.conf")]:
+        del primary.disk.contents[name]
+    assert moving.cluster.client(moving.third.host).call("CLUSTER", "FORGET", id_of(replica)) == b"OK"
+    primary.start()
+    moving.cluster.until(lambda: core_of(replica).me.owned and core_of(replica).is_ok, 90_000)
+    assert replica.call("DBSIZE") == 1
 
 
 def test_del_node_keeps_the_last_running_copy_of_a_shard(starling, moving):
