@@ -35,19 +35,15 @@ from starling.tools.lib.nodes.saving import await_save
 from starling.tools.lib.nodes.slots import ALL_SLOTS, show_ranges
 from starling.tools.lib.settings.archiver_login import keeping_archiver
 from starling.tools.lib.settings.change import Changes
-from starling.tools.lib.settings.copying import copy_entries, keeping_passwords, login_warnings, own_user
-from starling.tools.lib.settings.state import USER, Entries, parse_values, read_shared
+from starling.tools.lib.settings.copying import copy_entries, keeping_passwords, login_warnings
+from starling.tools.lib.settings.state import USER, Entries, parse_values, read_settings, read_shared
 from starling.tools.lib.settings.values import are_equal, title
 from starling.tools.restore.shifted_ttls import shift_ttls
 
 _ATTEMPTS = 4
 _NAMES_SHOWN = 20
 _OTHER_WRITERS = "Another client may be writing to the target"
-_KEEP_ADVICE = " by the backup's, even if you have retired those. Pass --keep-passwords to prevent that"
-_FILES_ADVICE = (
-    " by the backup's, since the target has not shared them and its files may be outdated. "
-    "To keep a password, first set it with `starling acl setuser`"
-)
+_REPLACED = " by the backup's, even if you have retired those"
 
 
 @dataclass
@@ -58,7 +54,7 @@ class RestoreOptions:
     skip_unsupported: bool = False
     skip_existing: bool = False
     with_settings: bool = False
-    keep_passwords: bool = False
+    keep_passwords: bool = True
     timeout_s: float = 600.0
     shift_ttls: bool = False
 
@@ -134,21 +130,16 @@ class Restore:
         return parse_values(USER, await_target(lambda: self._target.primaries()[0].call("ACL", "LIST")))
 
     def _keeping_passwords(self, shared: Entries) -> Entries:
-        """A rotation in a cluster with shared state leaves the files alone, so they may hold a password that
-        the backup's has replaced. There, a password counts only if it is shared, is the tool's own, or is
-        in requirepass-file, which each rotation updates.
-        """
+        def deleted() -> set[str]:
+            primary = self._target.primaries()[0]
+            settings = read_settings(primary)
+            files = settings.files
+            names = {each.name for each in (files.differences if files else ()) if each.in_force is None}
+            if settings.shared.version:
+                names |= {name for (_, name), rules in read_shared(primary, USER).items() if rules is None}
+            return names
 
-        def confirmed() -> set[str]:
-            access = self._nodes.access
-            with closing(Changes(self._target.primaries()[0].address, access, say)) as changes:
-                known = shared if changes.unshared else read_shared(changes.client, USER)
-                path = changes.client.call("CONFIG", "GET", "requirepass-file")[1:]
-            from_file = {"default"} if any(path) else set()
-            return from_file | {name for _, name in (*known, own_user(access))}
-
-        names = await_target(confirmed)
-        return keeping_passwords(shared, self._target_users(), names)
+        return keeping_passwords(shared, self._target_users(), await_target(deleted))
 
     def _warn_of_logins(self, shared: Entries) -> None:
         if not shared:
@@ -157,16 +148,21 @@ class Restore:
             held = self._target_users()
         except ServerError as error:
             if self._options.keep_passwords:
-                raise AdminError(f"--keep-passwords needs ACL LIST: {error}") from error
+                raise AdminError(
+                    f"cannot read the passwords to keep: {error}. See --replace-passwords"
+                ) from error
             say(f"warning: the backup may replace the target's passwords, which cannot be read: {error}")
             return
-        keeps = self._options.keep_passwords
-        result = self._keeping_passwords(shared) if keeps else shared
-        if kept := [title(*key) for key in sorted(shared) if not are_equal(*key, (shared[key], result[key]))]:
-            say(f"These keep the target's login, which differs from the backup's: {', '.join(kept)}.")
-        say(*login_warnings(result, held, _FILES_ADVICE if keeps else _KEEP_ADVICE))
+        result = self._keeping_passwords(shared) if self._options.keep_passwords else shared
+        kept = [title(*key) for key in sorted(shared) if not are_equal(*key, (shared[key], result.get(key)))]
+        if kept:
+            say(
+                f"These keep the target's login or stay deleted: {first_few(kept, _NAMES_SHOWN)}. "
+                "Pass --replace-passwords to restore the backup's."
+            )
+        say(*login_warnings(result, held, _REPLACED))
         if new := [
-            title(*key) for key, rules in shared.items() if key[0] == USER and rules and key[1] not in held
+            title(*key) for key, rules in result.items() if key[0] == USER and rules and key[1] not in held
         ]:
             say(f"These get the passwords that they had in the backup: {first_few(new, _NAMES_SHOWN)}.")
 

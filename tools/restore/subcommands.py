@@ -55,7 +55,8 @@ SkipExisting = Annotated[
 KeepPasswords = Annotated[
     bool,
     typer.Option(
-        "--keep-passwords", help="With --with-settings, keep your own and the target's shared passwords."
+        "--keep-passwords/--replace-passwords",
+        help="With --with-settings, keep the target's passwords and deletions, or return to the backup's.",
     ),
 ]
 LostShards = Annotated[
@@ -109,7 +110,7 @@ def restore(
     database: Database = None,
     skip_unsupported: SkipUnsupported = False,
     with_settings: WithSettings = False,
-    keep_passwords: KeepPasswords = False,
+    keep_passwords: KeepPasswords = True,
     timeout: Timeout = 600,
     yes: Yes = False,
     *,

@@ -114,7 +114,7 @@ def test_many_users_are_copied_in_batches_and_a_refused_one_is_named(tmp_path):
         assert read_shared_status(admin).version < 99
 
 
-def test_a_restore_warns_of_retired_passwords_and_can_keep_the_current_ones(starling, tmp_path):
+def test_a_restore_brings_back_retired_passwords_and_deleted_users_only_on_request(starling, tmp_path):
     folder, options = tmp_path / "backup", {"unsharded": True, "replicas": 0, "cluster_settle_ms": 200}
     with Cluster(tmp_path / "nodes", password="A", **options) as cluster:
         where, admin = at(cluster.primary().port), cluster.primary().admin
@@ -128,16 +128,15 @@ def test_a_restore_warns_of_retired_passwords_and_can_keep_the_current_ones(star
         for change in ("SETUSER app reset on >B", "DELUSER lost", "SETUSER default resetpass >B"):
             admin.call("CLUSTER", "SHARED", "ACL", *change.split())
         restore = "restore", where, folder, "-y", "--with-settings", "-a", "B"
-        assert "warning" not in starling(*restore, "--keep-passwords")
+        assert "warning" not in starling(*restore)
         assert b"+get" in admin.call("ACL", "LIST")[0]
-        assert [*map(valid, ("app", "lost", "default"))] == [["B"], ["A"], ["B"]]
-        before_writing = starling(*restore).partition("Restored and verified")[0]
+        assert [*map(valid, ("app", "lost", "default"))] == [["B"], [], ["B"]]
+        before_writing = starling(*restore, "--replace-passwords").partition("Restored and verified")[0]
         assert "passwords of user app, user default" in before_writing
-        assert "--keep-passwords" in before_writing
-        assert valid("default") == ["A"]
+        assert [*map(valid, ("app", "lost", "default"))] == [["A"]] * 3
 
 
-def test_a_password_that_only_the_targets_files_have_yields_to_the_backups(starling, tmp_path):
+def test_a_password_that_only_the_targets_files_have_is_kept(starling, tmp_path):
     folder, options = tmp_path / "backup", {"unsharded": True, "replicas": 0, "cluster_settle_ms": 200}
     with Cluster(tmp_path / "old", password="A", **options) as cluster:
         for name in ("default", "app"):
@@ -149,10 +148,9 @@ def test_a_password_that_only_the_targets_files_have_yields_to_the_backups(starl
         output = starling("restore", where, folder, "-y", "--with-settings", "--keep-passwords", "-a", "B")
         logins = [(name, password) for name in ("app", "default") for password in "AB"]
         valid = [each for each in logins if admin.pipeline([("AUTH", *each)]) == [b"OK"]]
-    assert valid == [("app", "A"), ("default", "B")]
+    assert valid == [("app", "B"), ("default", "B")]
     before_writing = output.partition("Restored and verified")[0]
-    assert "passwords of user app will be replaced by the backup's" in before_writing
-    assert "keep the target's login, which differs from the backup's: user default." in before_writing
+    assert "user app, user default. Pass --replace-passwords" in before_writing
 
 
 def test_the_password_file_is_kept_for_an_admin_with_another_name(starling, tmp_path):

@@ -28,16 +28,14 @@ def count_entries(keys: Iterable[tuple[str, str]]) -> str:
     return ", ".join(counted(kinds.count(kind), *_NOUNS[kind]) for kind in KINDS if kind in kinds)
 
 
-def keeping_passwords(entries: Entries, held: Mapping[str, str], confirmed: Container[str]) -> Entries:
-    """Returns the entries with the passwords of those `held` users of the target that are `confirmed` to be
-    current. No user loses its need for a password, and one that is off stays off, since its password may
-    have leaked.
+def keeping_passwords(entries: Entries, held: Mapping[str, str], deleted: Container[str]) -> Entries:
+    """Returns the entries with the passwords of the target's `held` users, and without the users that it has
+    `deleted`. A user that is off stays off, since its password may have leaked.
     """
-    kept = dict(entries)
+    kept = {key: rules for key, rules in entries.items() if not (key[0] == USER and key[1] in deleted)}
     for name, current in held.items():
         if (rules := entries.get((USER, name))) and not is_open(current):
-            if name in confirmed or "nopass" in passwords(rules):
-                rules = with_passwords(rules, passwords(current))
+            rules = with_passwords(rules, passwords(current))
             kept[USER, name] = rules if is_enabled(current) else re.sub(r"^on\b", "off", rules)
     return kept
 
