@@ -222,7 +222,8 @@ class ImportJob(Job):
                 # Clients send FUNCTION DELETE only to primaries with slots, so a spare's libraries are stale.
                 self._writer.flush_libraries()
             case FrameKind.LIBRARY:
-                self._writer.load_library(frame.payload)
+                # Clients update every primary that has slots, and may have reached this one first.
+                self._writer.load_library(frame.payload, replaces=not self._core.me.owned)
             case FrameKind.INDEXES:
                 self._writer.adopt_indexes(frame.payload)
             case FrameKind.SNAPSHOT_END:

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
+
 from starling.cluster.core.admin_commands import CommandRefused
 from starling.cluster.engine.engine import Engine
 from starling.cluster.node.migration.atomic.handshake import parse_reason
+from starling.cluster.scripting.shebang import ShebangError, library_name
 from starling.cluster.server.context import Context
 from starling.cluster.server.index_definitions import adopt, is_wanted
 from starling.cluster.server.server import Server
@@ -57,9 +60,13 @@ class ImportWriter:
                 data += encode_command(select_command(0))
             self._propagate(data)
 
-    def load_library(self, code: bytes) -> None:
-        """Adds a function library, or replaces a different one of the same name."""
-        if code not in self._server.scripting.libraries.codes():
+    def load_library(self, code: bytes, *, replaces: bool) -> None:
+        """Adds a function library. Without `replaces`, another one of the same name stays."""
+        libraries = self._server.scripting.libraries
+        with suppress(ShebangError):  # FUNCTION LOAD reports it.
+            if not replaces and library_name(code) in libraries.by_name:
+                return
+        if code not in libraries.codes():
             self.apply(encode_command([b"FUNCTION", b"LOAD", b"REPLACE", code]))
 
     def flush_libraries(self) -> None:
