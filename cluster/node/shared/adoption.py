@@ -7,6 +7,9 @@ state, so no bus message has to carry them. Further rules:
   default` line that is not loaded yet counts as such a later edit only if the adopted password came from that
   line.
 - A node that cannot tell whether its value is an edit lists it once another member lists the same value.
+- So does a node whose configuration has never had a user that another member's has lost. But a removal of a
+  line that only a save had written is listed with a `~`, and counts only if every member has it: the node may
+  just have got its old file back.
 - If a member's `user default` line overrides its edited `requirepass`, it lists that edit with a `~`. Members
   without such a line can then still adopt it.
 - While a member is down, an edit is not adopted if the files already have a later one. That member may return
@@ -37,10 +40,13 @@ class MemberIds(NamedTuple):
 def own_edits(own: OwnState, content: Content, members: MemberIds) -> dict[Key, bytes | None]:
     """Returns the node's edits, with the undated values that another member has found to be edits."""
     found, lists = decision.edits(own, content), [listed_edits(content, each) for each in members.live]
-    for key, value in decision.undated(own, content) if any(lists) else ():
-        token = edit_token(key, value, version_of(content, key))
-        if any(token in each for each in lists):
-            found[key] = value
+    if any(lists):
+        users = (key for key, each in content.entries.items() if key[0] == Kind.USER and each.value)
+        absent = ((key, None) for key in users if key not in own.values)
+        for key, value in (*decision.undated(own, content), *absent):
+            token = edit_token(key, value, version_of(content, key))
+            if any(token in each for each in lists):
+                found[key] = value
     return found
 
 
@@ -60,7 +66,8 @@ def choose(
         if _is_agreed(own, key, token, lists, is_member_down=bool(members.failed)):
             adopted.append(key)
         else:
-            tokens.append(token)
+            removal = own.loaded.get(key, {}).get(Part.ABSENT)
+            tokens.append(token if removal is None or removal.is_certain else b"~" + token)
     return adopted, tokens
 
 

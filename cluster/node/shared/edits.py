@@ -146,17 +146,25 @@ class EditTracker:
         return missing
 
     def _start_without(self, key: Key) -> bool:
-        """Drops the dates of a value that is no longer stated. Returns whether it has just gone missing."""
-        removal, loaded = self._file.written.pop(key, {}).get(Part.ABSENT), self._file.loaded.pop(key, {})
-        if removal is not None and removal.is_certain and removal.version > 0:
-            self._load(key, {Part.ABSENT: removal})
-            return False
-        is_missing = bool(loaded) and Part.ABSENT not in loaded
+        """Dates the removal of a value that is no longer stated. Returns whether it has just gone missing."""
+        written, loaded = self._file.written.pop(key, {}), self._file.loaded.pop(key, {})
+        removal, is_missing = written.pop(Part.ABSENT, None), bool(loaded) and Part.ABSENT not in loaded
         if is_missing and removal is None:
             removal = Dated([], version_of(self._content, key), is_certain=False)
-        if key[0] == Kind.USER and key != DEFAULT_USER and removal is not None and removal.version > 0:
+        if removal is None or removal.version <= 0:
+            return is_missing
+        is_user = key[0] == Kind.USER and key != DEFAULT_USER
+        if is_user and (written or is_missing):
+            # A line that only a save has written also goes missing when the old file is put back.
+            is_saved = all(
+                each.version == OUTDATED and each.is_certain for each in (written or loaded).values()
+            )
+            self._load(key, {Part.ABSENT: removal._replace(is_certain=not is_saved)})
+        elif removal.is_certain or (is_user and loaded):
+            self._load(key, {Part.ABSENT: removal})
+        elif is_user:
             self._file.written[key] = {Part.ABSENT: removal}  # ACL LOAD deletes the user.
-        return is_missing
+        return is_missing and not removal.is_certain
 
     def _note_version(self) -> None:
         versions = (each.version for key, each in self._content.entries.items() if key[0] == Kind.DIRECTIVE)

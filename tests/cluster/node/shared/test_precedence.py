@@ -4,7 +4,6 @@ import pytest
 
 from starling.tools.lib.client.connection import as_dict
 from tests.cluster.node.shared.cluster import differences, user
-from tests.cluster.node.simulated import logged
 
 GB = {count: str(count << 30) for count in range(1, 5)}
 
@@ -115,17 +114,6 @@ def test_a_restart_before_the_first_aof_is_complete_loads_the_snapshot(cluster, 
         cluster.run(10_000)
         cluster.assert_nothing_lost()
         cluster.write()
-
-
-def test_removing_a_shared_user_from_the_file_is_not_ignored_silently(nodes):
-    nodes.use_acl_file(b"user app on\n")
-    nodes.share("ACL", "SETUSER", "app", "+get")
-    for host in nodes.replicas:
-        host.disk.contents["users.acl"] = b""
-    nodes.replicas[0].call("ACL", "LOAD")
-    nodes.restart_with(nodes.replicas[1])
-    assert user(nodes.replicas[0], "app") is None
-    assert logged(nodes.replicas[1], "user 'app' was removed") == 1
 
 
 @pytest.mark.parametrize("damage", [lambda _: b"", lambda data: data[:-9], lambda data: bytes(len(data))])
