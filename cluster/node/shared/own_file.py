@@ -115,7 +115,6 @@ class OwnFile:
             self.has_new_dates = False
         stored: dict[str, object] = {
             "outdated-aof": self.outdated_aof,
-            "values": {},  # Release 1.4 requires the key.
             "all-channels": self.all_channels,
             "version": self.version,
             "readable": self.was_readable,
