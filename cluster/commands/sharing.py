@@ -1,4 +1,4 @@
-"""Blocks a client until its change of users, directives or libraries holds on all members of the cluster."""
+"""Blocks a client until its change of users, directives or libraries is stored, or holds on all members."""
 
 from __future__ import annotations
 
@@ -52,33 +52,44 @@ def await_agreement(ctx: Context, submit: Callable[[Callable[[Reply], None]], No
     return LATER
 
 
-def shares_changes(ctx: Context) -> bool:
-    """Whether the client sees the cluster as one server, and all members can take its changes."""
-    core, origin = ctx.server.core, ctx.session.origin
-    is_one_server = origin.is_standalone and not origin.by_replica_port
-    return is_one_server and core is not None and not core.shared.why_unavailable
+def shares_access(ctx: Context) -> bool:
+    """Whether a change of a user, password or library is for the whole cluster, on whichever port. A node
+    that has yet to join keeps it for itself, since it may need that password to get in.
+    """
+    core = ctx.server.core
+    return core is not None and not core.shared.why_unavailable and bool(core.members.primary_ids)
 
 
-def share(ctx: Context, plan: Plan, convert: Callable[[Reply], Reply] = lambda reply: reply) -> Reply:
+def is_one_server(ctx: Context) -> bool:
+    """Whether the client sees the cluster as one server, so that its other directives are shared too."""
+    origin = ctx.session.origin
+    return origin.is_standalone and not origin.by_replica_port and shares_access(ctx)
+
+
+def share(ctx: Context, plan: Plan) -> Reply:
     sharing = ctx.server.sharing
     assert sharing is not None
-    return await_agreement(
-        ctx, lambda done: sharing.submit(ctx.session, plan, lambda reply: done(convert(reply)))
-    )
+    return await_agreement(ctx, lambda done: sharing.submit(ctx.session, plan, done))
 
 
 def share_or_run(ctx: Context, plan: Plan, run: Callable[[], Reply]) -> Reply:
-    """Runs a command on the whole cluster for a client of standalone-port, and otherwise on this node."""
-    if not shares_changes(ctx):
-        return run()
+    """Changes access in the whole cluster if that shares such changes, and otherwise on this node."""
+    if not shares_access(ctx):
+        return share_afterwards(ctx, [store_here], run())
     # The rest of a transaction must see the change, and cannot wait for it.
     return share_afterwards(ctx, [plan], run()) if ctx.server.runner.is_nested() else share(ctx, plan)
 
 
+def store_here(_draft: Draft) -> None:
+    """The plan of a change that is not shared. Its reply waits for this node's disk instead."""
+
+
 def share_afterwards(ctx: Context, plans: list[Plan], reply: Reply) -> Reply:
-    """Shares what a request has already done on this node, and then sends its `reply`."""
-    session = ctx.session
-    if ctx.server.runner.is_nested():
+    """Shares or stores what a request has already done on this node, and then sends its `reply`."""
+    server, session = ctx.server, ctx.session
+    if not plans:
+        return reply
+    if server.runner.is_nested():
         if session.queue is not None:
             session.unshared_changes = [*(session.unshared_changes or ()), *plans]
         return reply
@@ -87,9 +98,23 @@ def share_afterwards(ctx: Context, plans: list[Plan], reply: Reply) -> Reply:
         for plan in plans:
             plan(draft)
 
-    def convert(error: Reply) -> Reply:
-        if type(error) is not ErrorReply:
-            return reply
-        return error if error.startswith(b"PARTIAL ") else Uncertain.UNSHARED_CHANGE.error(error)
+    def submit(done: Callable[[Reply], None]) -> None:
+        def stored(reason: str) -> None:
+            done(Uncertain.UNSTORED_CHANGE.error(reason.encode(errors="replace")) if reason else reply)
 
-    return share(ctx, plan_all, convert)
+        def shared(error: Reply) -> None:
+            if server.sharing is not None:
+                server.sharing.release_libraries(session)
+            if type(error) is ErrorReply:
+                done(error if error.startswith(b"PARTIAL ") else Uncertain.UNSHARED_CHANGE.error(error))
+            elif store_here in plans:
+                server.host.local_changes.when_stored(stored)
+            else:
+                done(reply)
+
+        if server.sharing is None or set(plans) == {store_here}:
+            shared(None)
+        else:
+            server.sharing.submit(session, plan_all, shared)
+
+    return await_agreement(ctx, submit)

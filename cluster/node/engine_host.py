@@ -8,10 +8,11 @@ from collections.abc import Callable, Iterator
 from typing import NamedTuple, Protocol
 
 from starling.cluster.engine.engine import Engine
+from starling.cluster.node.access.saving import ConfigSaver
+from starling.cluster.node.access.stored_changes import StoredChanges
 from starling.cluster.node.clients.registry import Clients
 from starling.cluster.node.cluster_parts import ClusterParts
-from starling.cluster.node.config import file as config_file
-from starling.cluster.node.config.acl_file import read_text, would_lose_password
+from starling.cluster.node.config.acl_file import read_users
 from starling.cluster.node.config.changes import ConfigChanges
 from starling.cluster.node.config.file_check import FileCheck
 from starling.cluster.node.config.sources import ConfigSources
@@ -63,6 +64,8 @@ class Node(Protocol):
     transfers: Transfers
     shutdown_manager: Shutdown
     config_changes: ConfigChanges
+    config_saver: ConfigSaver
+    stored_changes: StoredChanges
     file_check: FileCheck
     info: NodeInfo
     cluster: ClusterParts | None
@@ -177,7 +180,9 @@ class NodeEngineHost:
         self._node.shutdown_manager.on_abort(call)
 
     def save(self) -> str | None:
-        return self._node.persistence.rdb.save()
+        error = self._node.persistence.rdb.save()
+        self._node.stored_changes.flush()
+        return error
 
     def save_in_background(self, *, may_wait: bool) -> str:
         return self._node.persistence.rdb.request_bgsave(
@@ -251,33 +256,23 @@ class NodeEngineHost:
         self._node.file_check.request(done)
 
     def read_users(self) -> str:
-        return read_text(self._world.files, self._options.aclfile)
+        return read_users(self._world.files, self._options.aclfile)
 
-    def write_users(self, text: str) -> None:
-        if self._node.server.sharing is not None:
-            self._node.server.sharing.before_saving()
-        data = text.encode(errors="surrogateescape")
-        self._world.files.write_atomically(self._options.aclfile, data, private=False)
-        if self._node.server.sharing is not None:
-            self._node.server.sharing.after_saving(directives=False, users=True)
+    def users_loaded(self, text: str) -> None:
+        self._node.config_saver.users_loaded(text)
+
+    def save_users(self) -> None:
+        self._node.config_saver.save_users()
+
+    @property
+    def local_changes(self) -> StoredChanges:
+        return self._node.stored_changes
 
     def secret(self, size_bytes: int) -> bytes:
         return self._world.secret(size_bytes)
 
     def rewrite_config(self, *, include_defaults: bool = False) -> str | None:
-        # Users from an ACL file are saved by ACL SAVE instead.
-        lines = () if self._options.aclfile else self._node.server.users.saved_lines()
-        self._options.user = tuple(tuple(line.split(" ")) for line in lines)
-        sharing = self._node.server.sharing if self.config_path else None
-        options = self._options if sharing is None else sharing.before_saving()
-        if self.config_path and would_lose_password(self._node.server.users, self._world.files, options):
-            return "The ACL file lacks the new requirepass, and would override it. Run ACL SAVE first"
-        error = config_file.rewrite(
-            self._world.files, self.config_path, options, include_defaults=include_defaults
-        )
-        if sharing is not None and not error:
-            sharing.after_saving(directives=True, users=not options.aclfile)
-        return error
+        return self._node.config_saver.rewrite_config(include_defaults=include_defaults)
 
     def crash(self, exit_code: int) -> None:
         self._world.abort(exit_code)

@@ -22,6 +22,8 @@ from starling.cluster.core.data.saved_data import DAMAGED_FILES
 from starling.cluster.engine.engine import Engine
 from starling.cluster.engine.reply_rules import ReplyRules
 from starling.cluster.engine.write_acks import WriteAcks
+from starling.cluster.node.access.saving import ConfigSaver
+from starling.cluster.node.access.stored_changes import StoredChanges
 from starling.cluster.node.clients.connections import ClientConnection
 from starling.cluster.node.clients.ports import ClientPorts, PortService, StartError
 from starling.cluster.node.clients.registry import Clients
@@ -108,6 +110,10 @@ class ServerNode:
         self.engine = Engine(server)
         own = Configuration(own_options, acl_text)
         self.file_check = FileCheck(world, server, own, process.sources, self.engine.when_idle)
+        self.stored_changes = StoredChanges(
+            world, self.log, server, own, process.sources, claims.may_write_snapshot
+        )
+        self.config_saver = ConfigSaver(world.files, server, self.stored_changes, process.sources, acl_text)
         self.write_acks = WriteAcks(server, self.engine.executor.unsafe)
         self.reply_rules = rules = ReplyRules(server, self.engine.executor, self.write_acks)
         self.persistence = Persistence(world, self.log, server, self.engine, claims, self)
@@ -133,8 +139,12 @@ class ServerNode:
         driver = self.cluster.driver if self.cluster else None
         self.health = HealthCheck(world, self.log, server, self.persistence, self.stuck_scripts, driver)
         self.info = self._build_info(process)
+        self._apply_stored_state(acl_text)
+
+    def _apply_stored_state(self, acl_text: str) -> None:
         if self.cluster is not None:
             self.cluster.shared.start(acl_text)
+        self.stored_changes.start()
         self._offset_clock()
 
     def _open_folder(self, process: ProcessInfo) -> tuple[FileClaims, StoredCluster | None]:
@@ -291,6 +301,7 @@ class ServerNode:
             self.health.update()
 
     def bgsave_ended(self) -> None:
+        self.stored_changes.snapshot_written()
         if self.cluster is not None:
             self.cluster.migrations.saver.wake()
 
@@ -336,6 +347,7 @@ class ServerNode:
             folder = self.persistence.aof.folder
             folder.must_keep = bool(folder.manifest.files)
         self.persistence.aof_rewriter.restart_after_sync()
+        self.stored_changes.snapshot_written()
         self.update_data_proof()
         self.service.data_replaced()
 
@@ -407,7 +419,11 @@ class ServerNode:
             }
             checks["data proof"] = cluster.data_proof.tick
         return (
-            {"stalls": self.clients.stalls.tick, "descriptors and memory": self.world.maintain},
+            {
+                "stalls": self.clients.stalls.tick,
+                "descriptors and memory": self.world.maintain,
+                "stored changes": self.stored_changes.tick,
+            },
             {
                 "keyspace": self.engine.tick,
                 "replication": self.replicas.tick,
@@ -480,6 +496,7 @@ class ServerNode:
         self.before_reply()  # Closing it forgets an error of the last fsync, which some replies await.
         if self.cluster is not None:
             self.cluster.data_proof.stop(has_snapshot=has_snapshot)
+        self.stored_changes.flush()
         self.persistence.aof.stop()
         self.persistence.claims.close(has_snapshot=has_snapshot)
 

@@ -11,6 +11,7 @@ from starling.cluster.server.memory_accounting import Allocated
 from starling.cluster.server.migration.tasks import Migrator
 from starling.cluster.server.node_calls import NodeCalls
 from starling.cluster.server.shared.files import FileReport
+from starling.cluster.server.shared.interface import LocalChanges
 from starling.cluster.session.session import Session
 from starling.protocol.gossip.autopilot_state import Change
 from starling.protocol.resp.types import Reply
@@ -235,8 +236,15 @@ class Host(Protocol):
     def read_users(self) -> str:
         """Returns the contents of the ACL file. Raises OSError."""
 
-    def write_users(self, text: str) -> None:
-        """Replaces the contents of the ACL file. Raises OSError."""
+    def users_loaded(self, text: str) -> None:
+        """Called when ACL LOAD has replaced the users with those of this text."""
+
+    def save_users(self) -> None:
+        """Writes the users to the ACL file. Raises OSError, which may be an EditedError."""
+
+    @property
+    def local_changes(self) -> LocalChanges:
+        """The changes of users and passwords that this node stores for itself."""
 
     def secret(self, size_bytes: int) -> bytes:
         """Returns cryptographically secure random bytes."""

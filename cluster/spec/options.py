@@ -67,6 +67,11 @@ SECRET_FILES: dict[str, Option[Any]] = {
 }
 """The directives whose values can be read from a file, each with the directive that names the file."""
 
+ACCESS_DIRECTIVES = frozenset(
+    (*SECRET_FILES, "masteruser", "protected-mode", "acl-pubsub-default", "sentinel-require-auth")
+)
+"""The passwords and access rules. A restart must never undo an acknowledged change of one."""
+
 _DEFAULTS = {option.attribute: option.default for option in DIRECTIVES.values()}
 _DERIVED_DEFAULTS: dict[str, Callable[[Directives], Any]] = {
     "cluster-databases": lambda options: (

@@ -51,6 +51,7 @@ class Uncertain(Enum):
 
     UNCONFIRMED_CHANGE = b"The change may still take effect: {}"
     DELETION = b"The index may have lost documents: {}"
+    UNSTORED_CHANGE = b"The change is in force, but a restart may undo it: {}"
     UNSHARED_CHANGE = b"{} (the request has run on this node)"
 
     def error(self, cause: bytes = b"") -> ErrorReply:

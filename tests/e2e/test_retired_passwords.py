@@ -117,7 +117,7 @@ def test_a_rotation_without_shared_state_leaves_the_password_file_in_charge(star
     port, secret, new = free_port(1), tmp_path / "password", tmp_path / "new"
     lines = f"port {port}", f"bind {HOST}", "requirepass-file password", "masterauth-file password", users
     (tmp_path / "redis.conf").write_text("\n".join(lines))
-    (tmp_path / "users.acl").touch()
+    (tmp_path / "users.acl").write_text("user default on nopass ~* &* +@all")
     secret.write_text("A")
     new.write_text("B")
     process = start("redis.conf", folder=tmp_path)

@@ -59,7 +59,7 @@ def test_a_snapshot_opens_whole_with_its_config_and_acl_files(version, launch, t
     assert node.run("FCALL one 0") == b":1\r\n"
     retry = node.run("XADD idempotent IDMPAUTO other * f v g w f v").split()[1]
     assert plain(retry) == server_sample["newer-snapshot"]["0 idempotent"][0][0]["last-generated-id"]
-    with connect(node.port, "password", username="app") as client:
+    with connect(node.port, "stored" if version >= 11 else "password", username="app") as client:
         assert client.execute_command("GET", "app:key") is None
         with pytest.raises(NoPermissionError):
             client.execute_command("KEYS", "app:*")

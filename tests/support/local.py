@@ -69,11 +69,35 @@ class TappedContext(Context):
         super().metadata_changed(key, event, count)
 
 
+class _ForgetfulChanges:
+    """The `LocalChanges` of a node that writes no files."""
+
+    is_lasting = False
+
+    def has(self, key):
+        return False
+
+    def values(self):
+        return {}
+
+    def is_configured(self, name, text):
+        return False
+
+    def when_stored(self, done):
+        done("")
+
+    def users_changed(self, *_args):
+        pass
+
+    directives_changed = drop_replaced = users_changed
+
+
 class QuietHost:
     """A minimal stub of `Host`, the interface through which commands reach the server process. It collects
     log messages in `lines`.
     """
 
+    local_changes = _ForgetfulChanges()
     run_id = "0" * 40
     clock_offset_ms = 0
     pid = 1
@@ -136,7 +160,7 @@ class QuietHost:
     def read_users(self) -> str:
         raise FileNotFoundError(2, "No such file or directory")
 
-    def write_users(self, text: str) -> None:
+    def save_users(self) -> None:
         raise PermissionError(13, "Permission denied")
 
     def secret(self, size_bytes: int) -> bytes:

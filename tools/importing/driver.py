@@ -255,9 +255,8 @@ class Import:
         self._attempt.close()
 
     def _finish(self) -> None:
-        primary, *_ = primaries = self._target.primaries()
-        functions.keep_locally(primaries, self._unshared_libraries)
-        functions.warn_if_shared(primary, [*self._unshared_libraries])
+        primary = self._target.primaries()[0]
+        functions.load_again(primary, self._unshared_libraries)
         has_new_login = self._settings.finish(primary.address)
         say("The target accepts writes, and the source only reads. Point the clients at the target.")
         self._switch.finish(primary, has_new_login=has_new_login)

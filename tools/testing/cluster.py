@@ -26,7 +26,7 @@ from starling.tools.lib.local.managed import (
 )
 from starling.tools.lib.local.ports import free_port
 from starling.tools.lib.local.processes import NODE_COMMAND, prepare
-from starling.tools.lib.local.shared_state import shared_values
+from starling.tools.lib.local.shared_state import command_passwords
 from starling.tools.lib.local.tls import tls_files
 from starling.tools.lib.local.unsharded import PlainPorts, sentinel_problem
 from starling.tools.lib.members.form import form
@@ -90,7 +90,7 @@ class Cluster(RunningCluster):
         access = Access(
             (self._password,) if self._password else (),
             self.tls.context() if self.tls else None,
-            self._shared_passwords,
+            self._command_passwords,
         )
         super().__init__(access, self.tls.ca_file if self.tls else None)
         self._command: Sequence[str] = shlex.split(self.options.server) or NODE_COMMAND
@@ -104,9 +104,9 @@ class Cluster(RunningCluster):
         self._first_nodes = [self._node(port) for port in range(first, first + size)]
         self.nodes = list(self._first_nodes)
 
-    def _shared_passwords(self) -> list[str]:
+    def _command_passwords(self) -> list[str]:
         files = (self.folder / str(node.original_port) / "nodes.conf" for node in self.nodes)
-        return shared_values(files, "requirepass")
+        return command_passwords([*files])
 
     def _unused_ports(self, size: int) -> int:
         """Returns the first of `size` free ports for which the folder has no files of an earlier cluster."""

@@ -31,7 +31,7 @@ from starling.tools.testing.health import closed_slots, fetch_view, unserved
 
 TIMEOUT_S = 30.0
 """The default timeout for all waits, including a node's reply on a busy machine."""
-_CLUSTER_FILES = ("nodes.conf", "nodes.conf.recent", "nodes.conf.shared", "nodes.conf.own", "nodes.conf.key")
+_CLUSTER_FILES = [f"nodes.conf{each}" for each in ("", ".recent", ".shared", ".own", ".key", ".access")]
 _RELEASE_TIMEOUT_S = 2.0
 """How long a killed node's threads and children may keep its port open."""
 _WATCH_TIMEOUT_S = 1.0

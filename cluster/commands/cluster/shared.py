@@ -107,6 +107,7 @@ def _files(ctx: Context) -> Reply:
             b"acl-file": report.acl_file.encode(errors="surrogateescape"),
             b"has-includes": int(report.has_includes),
             b"lists-users": int(report.lists_users),
+            b"stores-access": int(server.host.local_changes.is_lasting),
             b"free-bytes": report.free_bytes,
             b"differences": [
                 {
@@ -119,6 +120,7 @@ def _files(ctx: Context) -> Reply:
                         is_edited or bool(configured is None and sharing and sharing.has_stated(key))
                     ),
                     b"shared": int(key in shared),
+                    b"stored": int(server.host.local_changes.has(key)),
                 }
                 for key, configured, in_force, source, is_edited in report.differences
                 if shows_users or key[0] != Kind.USER

@@ -8,7 +8,7 @@ from __future__ import annotations
 from starling.cluster.commands.arguments import check_flush_mode
 from starling.cluster.commands.helptext import help_of
 from starling.cluster.commands.scripting.cache import ON_ALL_SHARDS, ON_ANY_SHARD, kill
-from starling.cluster.commands.scripting.library_changes import libraries_changed, load_into
+from starling.cluster.commands.scripting.library_changes import is_repeat, libraries_changed, load_into
 from starling.cluster.scripting.libraries import Library, LibraryError
 from starling.cluster.scripting.values import c_text
 from starling.cluster.server.context import Context
@@ -29,6 +29,8 @@ container("FUNCTION", "Manages function libraries", group="scripting", since="7.
 def function_delete(ctx: Context, name: bytes) -> Reply:
     """Removes a library of functions."""
     before = ctx.server.scripting.libraries.by_name
+    if is_repeat(ctx, name.decode("latin-1"), None):
+        return OK
     if not ctx.server.scripting.libraries.delete(name.decode("latin-1")):
         raise CommandError("ERR Library not found")
     ctx.server.scripting.schedule_gc()
@@ -52,6 +54,9 @@ def function_flush(ctx: Context, *args: bytes) -> Reply:
 def function_load(ctx: Context, *args: bytes) -> Reply:
     """Adds a library of functions."""
     before = ctx.server.scripting.libraries.by_name
+    for name, library in before.items():
+        if args == (library.code,) and is_repeat(ctx, name, library.code):
+            return name.encode("latin-1")
     return libraries_changed(ctx, before, load_into(ctx.server.scripting.libraries, args))
 
 
@@ -68,6 +73,12 @@ def function_restore(ctx: Context, payload: bytes, *args: bytes) -> Reply:
     try:
         sources = parse_functions(payload, relaxed=ctx.server.accepts_unknown_rdb)
         compiled = [libraries.compile(code) for code in sources]
+        if (
+            policy == b"APPEND"
+            and compiled
+            and all(is_repeat(ctx, each.name, each.code) for each in compiled)
+        ):
+            return OK
         libraries.add(compiled, replaces=policy == b"REPLACE", flushes=policy == b"FLUSH")
     except BadFooter:
         raise CommandError("ERR DUMP payload version or checksum are wrong") from None

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from starling.cluster.commands.sharing import share_afterwards, shares_changes
+from starling.cluster.commands.sharing import is_one_server, share_afterwards, shares_access
 from starling.cluster.core.data.shared_content import Key, Kind
 from starling.cluster.scripting.libraries import Libraries, Library, LibraryError
 from starling.cluster.scripting.values import c_text
 from starling.cluster.server.context import Context
 from starling.cluster.server.shared.draft import Draft, Plan
-from starling.cluster.server.shared.entries import UNSHARED, shared_entry
+from starling.cluster.server.shared.entries import shared_entry
 from starling.cluster.session.session import Kind as ClientKind
 from starling.cluster.spec.errors import SYNTAX, CommandError
 from starling.protocol.resp.types import OK, Reply
@@ -58,37 +58,42 @@ def plan_delete(ctx: Context, args: tuple[bytes, ...]) -> Plan:
     return plan
 
 
+def _key(name: str) -> Key:
+    return Kind.LIBRARY, name.encode("latin-1")
+
+
 def _codes(libraries: Mapping[str, Library]) -> dict[Key, bytes]:
-    return {(Kind.LIBRARY, name.encode("latin-1")): each.code for name, each in libraries.items()}
+    return {_key(name): each.code for name, each in libraries.items()}
+
+
+def is_repeat(ctx: Context, name: str, code: bytes | None) -> bool:
+    """Whether the client loads or deletes a library as it has just done on another primary, which has shared
+    that. The request must then succeed here too.
+    """
+    server, key = ctx.server, _key(name)
+    if server.sharing is None or ctx.session.kind is ClientKind.PRIMARY or is_one_server(ctx):
+        return False
+    return _codes(server.scripting.libraries.by_name).get(key) == code and server.sharing.claim(key)
 
 
 def libraries_changed(ctx: Context, before: Mapping[str, Library], reply: Reply) -> Reply:
-    """Completes a FUNCTION write, and returns its `reply` now or later.
-
-    On standalone-port, a change of a shared library is shared too. Elsewhere it stays in this shard. Loading
-    a deleted library lifts its tombstone, which would delete it again at the next failover.
-    """
-    server, core = ctx.server, ctx.server.core
+    """Completes a FUNCTION write, and returns its `reply` once a self-managing cluster has shared it."""
+    server, core, sharing = ctx.server, ctx.server.core, ctx.server.sharing
     server.dirty += 1
-    if core is None or server.sharing is None or ctx.session.kind is ClientKind.PRIMARY:
+    if core is None or sharing is None or ctx.session.kind is ClientKind.PRIMARY:
         return reply
-    codes = _codes(server.scripting.libraries.by_name)
-    keys = {key for key, _ in _codes(before).items() ^ codes.items()}
-    if ctx.session.origin.stream is None:
-        keys = {key for key in keys if shared_entry(core.shared.content, key)}
-    else:  # A routed client needs its libraries on all shards, also one that only this shard had before.
-        libraries = server.scripting.libraries.by_name.items()
-        keys.update(_codes({name: each for name, each in libraries if each is not before.get(name)}))
-    if not keys or server.slot_state.import_stage.name:
+    libraries, content = server.scripting.libraries.by_name, core.shared.content
+    # A library that is loaded again counts too, because only this shard may have had it.
+    names = {name for name in {*before, *libraries} if before.get(name) is not libraries.get(name)}
+    codes = _codes(libraries)
+    changed = {key: codes.get(key) for key in map(_key, sorted(names))}
+    for key in changed:
+        sharing.claim(key)
+    is_shared = all((entry := shared_entry(content, key)) and entry.value == changed[key] for key in changed)
+    if (is_shared and not ctx.server.runner.is_nested()) or server.slot_state.import_stage.name:
         return reply
-    server.sharing.keep_libraries(keys)
-    is_shared = shares_changes(ctx)
-
-    def plan(draft: Draft) -> None:
-        for key in sorted(keys):
-            if is_shared:
-                draft.written[key] = codes.get(key)
-            elif key in codes and draft.value(key, UNSHARED) is None:
-                draft.written[key] = UNSHARED
-
-    return reply if core.shared.why_unavailable else share_afterwards(ctx, [plan], reply)
+    sharing.hold_libraries(ctx.session, changed)
+    if not shares_access(ctx):
+        sharing.release_libraries(ctx.session)
+        return reply
+    return share_afterwards(ctx, [lambda draft: draft.written.update(changed)], reply)

@@ -5,14 +5,23 @@ Source: https://redis.io/docs/latest/operate/oss_and_stack/management/security/a
 
 from __future__ import annotations
 
+from functools import partial
+
 from starling.cluster.commands.arguments import integer
 from starling.cluster.commands.helptext import help_of, wrong_subcommand
-from starling.cluster.commands.sharing import share_or_run, shares_changes
-from starling.cluster.core.data.shared_content import Entry, Kind
+from starling.cluster.commands.sharing import (
+    is_one_server,
+    share_afterwards,
+    share_or_run,
+    shares_access,
+    store_here,
+)
+from starling.cluster.core.data.shared_content import Kind
 from starling.cluster.server.acl_errors import denial_text
 from starling.cluster.server.context import Context
 from starling.cluster.server.shared.draft import Draft, Plan
-from starling.cluster.server.shared.entries import credentials, user_value
+from starling.cluster.server.shared.entries import user_value
+from starling.cluster.server.shared.files import EditedError
 from starling.cluster.session.acl.rules import (
     channels_text,
     commands_text,
@@ -110,25 +119,21 @@ def _permissions(selector: Selector) -> dict[bytes, Reply]:
 )
 def acl_setuser(ctx: Context, name: bytes, *rules: bytes) -> Reply:
     """Creates a user or changes a user's rules."""
-    return share_or_run(ctx, plan_setuser(ctx, (name, *rules)), lambda: _set_user(ctx, name, rules))
+    plan = _plan_rules(ctx, name, rules, may_repeat=not is_one_server(ctx))
+    return share_or_run(ctx, plan, lambda: _set_user(ctx, name, rules))
 
 
 def plan_setuser(ctx: Context, args: tuple[bytes, ...]) -> Plan:
-    sharing, name, rules = ctx.server.sharing, args[0], args[1:]
+    return _plan_rules(ctx, args[0], args[1:], may_repeat=False)
 
-    def state() -> tuple[bytes | None, Entry | None]:
-        base = sharing.applied_entry((Kind.USER, name)) if sharing else None
-        return user_value(ctx.server.users.get(name)), base
 
-    before = state()  # A transaction runs the command on this node first.
-
-    def plan(draft: Draft) -> Reply:
-        local, base = state()
-        # A change that came first may have replaced the local passwords.
-        is_replaced = base is not None and base != before[1] and credentials(local) == credentials(base.value)
-        return draft.set_user(name, rules, local if is_replaced else before[0], base)
-
-    return plan
+def _plan_rules(ctx: Context, name: bytes, rules: tuple[bytes, ...], *, may_repeat: bool) -> Plan:
+    changes = ctx.server.host.local_changes
+    # A transaction runs the command on this node first.
+    before, was_changed = user_value(ctx.server.users.get(name)), changes.has((Kind.USER, name))
+    return lambda draft: draft.set_user(
+        name, rules, before, overrides=was_changed and changes.has((Kind.USER, name)), may_repeat=may_repeat
+    )
 
 
 def _set_user(ctx: Context, name: bytes, rules: tuple[bytes, ...]) -> Reply:
@@ -136,6 +141,7 @@ def _set_user(ctx: Context, name: bytes, rules: tuple[bytes, ...]) -> Reply:
         ctx.server.users.set(name, rules)
     except UserError as error:
         raise _reply(error) from error
+    ctx.server.host.local_changes.users_changed([name], rules)
     ctx.server.acl_changed()
     return OK
 
@@ -148,7 +154,11 @@ def _reply(error: UserError) -> CommandError:
          complexity="O(1) for each user, and O(N) for N clients")  # fmt: skip
 def acl_deluser(ctx: Context, *names: bytes) -> Reply:
     """Removes users, and closes their connections."""
-    return share_or_run(ctx, plan_deluser(ctx, names), lambda: _delete_users(ctx, names))
+    plan, sharing = plan_deluser(ctx, names), ctx.server.sharing
+    if sharing is not None and not is_one_server(ctx):
+        repeated = sum(sharing.claim((Kind.USER, name)) for name in names)
+        plan = partial(Draft.delete_users, names=names, count=repeated)
+    return share_or_run(ctx, plan, lambda: _delete_users(ctx, names))
 
 
 def plan_deluser(_ctx: Context, names: tuple[bytes, ...]) -> Plan:
@@ -159,6 +169,7 @@ def plan_deluser(_ctx: Context, names: tuple[bytes, ...]) -> Plan:
 
 def _delete_users(ctx: Context, names: tuple[bytes, ...]) -> Reply:
     removed = sum(map(ctx.server.users.remove, names))
+    ctx.server.host.local_changes.users_changed(names)
     ctx.server.acl_changed()
     return removed
 
@@ -251,16 +262,14 @@ def acl_load(ctx: Context) -> Reply:
     except UserError as error:
         raise _reply(error) from error
     sharing = server.sharing
-    plan = None if sharing is None else sharing.take_own_users(loaded, text)
-
-    def load_here() -> Reply:
-        server.users.replace(text, path)
-        if sharing is not None:
-            sharing.reapply_users()
-        server.acl_changed()
-        return OK
-
-    return load_here() if plan is None else share_or_run(ctx, plan, load_here)
+    plan = store_here if sharing is None else sharing.take_own_users(loaded, text)
+    # The file is in force here even if the cluster cannot agree now, as it would be after a restart.
+    server.users.replace(text, path)
+    server.host.users_loaded(text)
+    if sharing is not None:
+        sharing.reapply_users()
+    server.acl_changed()
+    return share_afterwards(ctx, [plan if shares_access(ctx) else store_here], OK)
 
 
 @command(
@@ -268,11 +277,13 @@ def acl_load(ctx: Context) -> Reply:
 )
 def acl_save(ctx: Context) -> Reply:
     """Writes the users to the ACL file."""
-    if shares_changes(ctx) and not ctx.server.options.aclfile:
+    if is_one_server(ctx) and not ctx.server.options.aclfile:
         return OK
     _file(ctx)
     try:
-        ctx.server.host.write_users("".join(f"user {line}\n" for line in ctx.server.users.saved_lines()))
+        ctx.server.host.save_users()
+    except EditedError as error:
+        raise CommandError(f"ERR Saving ACL file: {error.strerror}".encode(errors="replace")) from error
     except OSError as error:
         ctx.server.host.log("warning", f"Saving ACL file: {error.strerror}")
         raise CommandError(

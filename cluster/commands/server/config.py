@@ -5,13 +5,21 @@ from __future__ import annotations
 from contextlib import suppress
 
 from starling.cluster.commands.helptext import help_of
-from starling.cluster.commands.sharing import share_afterwards, share_or_run, shares_changes
+from starling.cluster.commands.sharing import (
+    is_one_server,
+    share_afterwards,
+    share_or_run,
+    shares_access,
+    store_here,
+)
+from starling.cluster.core.data.shared_content import Kind
 from starling.cluster.server.context import Context
 from starling.cluster.server.redaction import may_read_secrets
 from starling.cluster.server.shared.draft import Plan
+from starling.cluster.server.shared.entries import shared_entry
 from starling.cluster.spec.command import ON_ALL_NODES, command, container
 from starling.cluster.spec.errors import LOADING, QUOTED_BYTES_MAX, SYNTAX, CommandError
-from starling.cluster.spec.options import BY_NAME, SECRETS, ChangeRefused, why_not_shared
+from starling.cluster.spec.options import ACCESS_DIRECTIVES, BY_NAME, SECRETS, ChangeRefused, why_not_shared
 from starling.protocol.glob import is_plain, matcher
 from starling.protocol.resp.types import OK, Reply
 
@@ -85,16 +93,29 @@ def _matching(patterns: list[bytes]) -> list[bytes]:
 def config_set(ctx: Context, *args: bytes) -> Reply:
     """Changes configuration parameters atomically."""
     settings = _settings(args)
-    if not shares_changes(ctx):
-        return _set_here(ctx, settings)
-    local = _not_shared(settings)
-    shared = {name: text for name, text in settings.items() if name not in local}
-    if not local and _MAY_FAIL.isdisjoint(shared):
-        return share_or_run(ctx, lambda draft: draft.set_directives(shared), lambda: _set_here(ctx, settings))
+    wanted = {name: text for name, text in settings.items() if _is_for_cluster(ctx, BY_NAME[name].name, text)}
+    refused = _not_shared(wanted)
+    shared = {name: text for name, text in wanted.items() if name not in refused}
+    plans: list[Plan] = [lambda draft: draft.set_directives(shared)] if shared else []
+    if shared == settings and _MAY_FAIL.isdisjoint(shared):
+        return share_or_run(ctx, plans[0], lambda: _set_here(ctx, settings))
     _set_here(ctx, settings)
-    for name, reason in local.items():
+    for name, reason in refused.items():
         ctx.server.host.log("warning", f"CONFIG SET {name} applies only to this node: {reason}")
-    return share_afterwards(ctx, [lambda draft: draft.set_directives(shared)], OK) if shared else OK
+    if any(BY_NAME[name].name in ACCESS_DIRECTIVES for name in settings.keys() - shared.keys()):
+        plans.append(store_here)
+    return share_afterwards(ctx, plans, OK)
+
+
+def _is_for_cluster(ctx: Context, name: str, text: str) -> bool:
+    if is_one_server(ctx):
+        return True
+    server, core = ctx.server, ctx.server.core
+    if core is None or not (name in ACCESS_DIRECTIVES and BY_NAME[name].shared and shares_access(ctx)):
+        return False
+    # That only loads the node's own masterauth-file. Sharing the password would store it in clear text.
+    is_own = name == "masterauth" and not shared_entry(core.shared.content, (Kind.DIRECTIVE, b"masterauth"))
+    return not (is_own and server.host.local_changes.is_configured(name, text))
 
 
 def plan_set(_ctx: Context, args: tuple[bytes, ...]) -> Plan:
@@ -144,6 +165,7 @@ def _set_here(ctx: Context, settings: dict[str, str]) -> Reply:
                 _apply(ctx, name)
         raise _failed(error.name, error.reason) from None
     ctx.server.options_changed()
+    ctx.server.host.local_changes.directives_changed(changed)
     return OK
 
 
@@ -225,9 +247,9 @@ def _encoded(text: str) -> bytes:
 @command("CONFIG REWRITE", group="server", since="2.8.0", flags=ADMIN, tips=ON_ALL_NODES)
 def config_rewrite(ctx: Context) -> Reply:
     """Writes the current configuration to the config file."""
-    if shares_changes(ctx) and not ctx.server.host.config_path:
+    if is_one_server(ctx) and not ctx.server.host.config_path:
         return OK
     reason = ctx.server.host.rewrite_config()
     if reason:
-        raise CommandError(f"ERR {reason}")
+        raise CommandError(f"ERR {reason}".encode(errors="replace"))
     return OK

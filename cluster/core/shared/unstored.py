@@ -32,17 +32,15 @@ from starling.cluster.core.data.shared_content import (
 from starling.cluster.core.data.shared_io import SharedChanged
 from starling.cluster.core.shared.store import Store
 from starling.cluster.core.state import parts
-from starling.cluster.spec.options import DIRECTIVES
+from starling.cluster.spec.options import ACCESS_DIRECTIVES, DIRECTIVES
 from starling.protocol.gossip.fields import MalformedFrame, Reader
 from starling.protocol.gossip.shared_messages import UnstoredSettings
 
-_ACCESS_RULES: Final = ("protected-mode", "acl-pubsub-default", "sentinel-require-auth")
 MAY_BE_UNSTORED: Final[frozenset[Key]] = frozenset(
     (Kind.DIRECTIVE, name.encode())
     for name, option in DIRECTIVES.items()
-    if option.shared and not option.secret and name not in _ACCESS_RULES
+    if option.shared and name not in ACCESS_DIRECTIVES
 )
-"""Passwords and access rules are excluded, because a restart must never undo an answered change of access."""
 _AUTHORS: Final = 1 << 16
 _SERIAL_MAX: Final = 1 << 63
 

@@ -8,6 +8,8 @@ from starling.cluster.node.world import Files
 from starling.cluster.session.acl.users import UserError, Users
 from starling.cluster.spec.options import ServerOptions
 
+_OPEN_USER = "user default on nopass ~* &* +@all"
+
 
 def read_text(files: Files, path: str) -> str:
     """Reads the ACL file. Raises OSError, also if the file does not exist."""
@@ -15,6 +17,16 @@ def read_text(files: Files, path: str) -> str:
     if found is None:
         raise FileNotFoundError(2, "No such file or directory")
     return decode_text(found)
+
+
+def read_users(files: Files, path: str) -> str:
+    """Reads the ACL file to load it. One without any user would leave the node open, and is most likely the
+    result of a failed deployment. Raises OSError.
+    """
+    text = read_text(files, path)
+    if all(line.startswith("#") for line in filter(None, map(str.strip, text.split("\n")))):
+        raise OSError(0, f"it defines no user. To run without users, give it the line '{_OPEN_USER}'")
+    return text
 
 
 def load_users(users: Users, files: Files, options: ServerOptions) -> str:
@@ -30,7 +42,7 @@ def load_users(users: Users, files: Files, options: ServerOptions) -> str:
         )
     path = options.aclfile
     try:
-        text = read_text(files, path) if path else ""
+        text = read_users(files, path) if path else ""
         define_users(users, options, text)
     except OSError as error:
         raise StartError(
@@ -53,15 +65,17 @@ def define_users(users: Users, options: ServerOptions, acl_text: str) -> None:
 def would_lose_password(users: Users, files: Files, options: ServerOptions) -> bool:
     """Returns whether saving `options` would make this node restart without a password.
 
-    A password from a file or the environment applies beside an ACL file, but the `requirepass` line that
-    replaces it does not.
+    A password from a file or the environment applies beside `user default … nopass`, but the `requirepass`
+    line that replaces it does not.
     """
     is_replaced = (
         users.had_external_password and options.requirepass and not options.is_external("requirepass")
     )
     if not (is_replaced and options.aclfile and users.default.passwords):
         return False
+    restarted = Users()
+    restarted.require_password(options.requirepass)
     try:
-        return not Users().parse(read_text(files, options.aclfile), "").default.passwords
+        return not restarted.parse(read_text(files, options.aclfile), "").default.passwords
     except (OSError, UserError):
         return False  # The node would not start at all.

@@ -49,7 +49,7 @@ def evaluate(options: ServerOptions, acl_text: str) -> Configured:
     return Configured(options, user_values(users), has_line)
 
 
-def _is_same(name: str, one: ServerOptions, other: ServerOptions) -> bool:
+def is_same(name: str, one: ServerOptions, other: ServerOptions) -> bool:
     first, second = one.value(DIRECTIVES[name]), other.value(DIRECTIVES[name])
     return bool(set(first) == set(second) if name in _UNORDERED else first == second)
 
@@ -94,7 +94,7 @@ class Comparison:
             if name in sizes:
                 if self._source(name) == "file" and options.value(option) != sizes[name]:
                     yield self._directive(name, b"%d" % sizes[name])
-            elif not (_is_same(name, options, self.live) or self._is_expected(name)):
+            elif not (is_same(name, options, self.live) or self._is_expected(name)):
                 yield self._directive(name, _shown(self.live, name))
 
     def _is_expected(self, name: str) -> bool:
@@ -120,7 +120,7 @@ class Comparison:
         return name in _COMPARED_BY_EFFECT or is_derived or is_secret_replaced
 
     def _is_edited(self, name: str) -> bool:
-        return not _is_same(name, self.now.options, self.started.options)
+        return not is_same(name, self.now.options, self.started.options)
 
     def _source(self, name: str) -> str:
         options = self.now.options
@@ -142,7 +142,7 @@ class Comparison:
         options, users = self.now.options, dict(self.now.users)
         valid = credentials(live[DEFAULT_USER])
         password = password_rule(directive_value(options, "requirepass"))
-        is_source = options.is_external("requirepass") or not (self.now.has_default_line or options.aclfile)
+        is_source = options.is_external("requirepass") or not self.now.has_default_line
         if is_source and credentials(users[DEFAULT_USER]) == [password]:
             differs = valid != [password]
             if with_credentials(users[DEFAULT_USER], valid) == live[DEFAULT_USER]:

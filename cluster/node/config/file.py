@@ -205,8 +205,6 @@ def fatal(reason: str, number: int = 0, line: str = "") -> str:
 
 def rewrite(files: Files, path: str, options: ServerOptions, *, include_defaults: bool = False) -> str | None:
     """Performs CONFIG REWRITE, keeping the file's comments and order. Returns an error message on failure."""
-    if not path:
-        return "The server is running without a config file"
     try:
         old = files.read(path)
         text = decode_text(old or b"")

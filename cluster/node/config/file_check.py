@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable
-from copy import copy
 from functools import cached_property
 
 from starling.cluster.node.config.comparison import Comparison, Configured, evaluate
@@ -34,9 +33,7 @@ class FileCheck:
         when_idle: Callable[[Callable[[], None]], None],
     ) -> None:
         self._world, self._server, self._own, self._when_idle = world, server, own, when_idle
-        # Use a copy, which has its own cache of the files. Otherwise this report could affect when the node
-        # notices an edit, and so whether that edit beats a shared value.
-        self._sources = copy(sources) if sources is not None and sources.can_be_read_again else None
+        self._sources = sources and sources.for_another_reader()
         self._last: tuple[Configuration, Configured] | None = None
         self._free_bytes: int | None = None
         self._waiting: list[Callable[[FileReport], None]] = []

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Mapping
+from copy import copy
 from pathlib import Path
 from typing import NamedTuple
 
@@ -50,11 +51,12 @@ class ConfigSources:
         self._last: Configuration | None = None
         self._texts: dict[Path, str] = {}
 
-    @property
-    def can_be_read_again(self) -> bool:
-        """False for standard input, and for the pipe of a shell's `<(...)`."""
+    def for_another_reader(self) -> ConfigSources | None:
+        """Returns a copy with its own cache, so that no reader affects when another one notices an edit.
+        Returns None for standard input, and for the pipe of a shell's `<(...)`.
+        """
         is_pipe = Path(self._line.path).parent.name == "fd" or self._line.path in ("/dev/stdin", "/dev/null")
-        return not (self._line.reads_stdin or is_pipe)
+        return None if self._line.reads_stdin or is_pipe else copy(self)
 
     def is_in_files(self, name: str) -> bool:
         """Whether a directive comes from the files, and not from a flag or the environment."""
@@ -77,7 +79,12 @@ class ConfigSources:
         except OSError:
             return False
 
-    def _parse(self) -> Configuration:
+    def file_options(self) -> ServerOptions:
+        """Returns only what the config file and its includes say. Raises OSError."""
+        self._last = None
+        return self._parse(has_only_files=True).options
+
+    def _parse(self, *, has_only_files: bool = False) -> Configuration:
         options, folders, self._texts = ServerOptions(), [str(self._folder)], {}
 
         def read(name: str) -> str:
@@ -91,9 +98,11 @@ class ConfigSources:
             return self._texts[path]
 
         try:
-            config_file.load(options, read(self._line.path), read, folders.append, arguments=self._line.lines)
-            load_secrets(options, self._environment, read)
-            acl_text = read(options.aclfile)
+            arguments, acl_text = "" if has_only_files else self._line.lines, ""
+            config_file.load(options, read(self._line.path), read, folders.append, arguments=arguments)
+            if not has_only_files:
+                load_secrets(options, self._environment, read)
+                acl_text = read(options.aclfile)
         except ConfigError as error:
             raise OSError(0, f"{error.where} of {self._line.path or 'the flags'} is invalid") from None
         except OptionError:

@@ -6,7 +6,7 @@ diverges, and snapshots, the AOF and replicas of other servers have the librarie
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 
 from starling.cluster.core.core import Core
 from starling.cluster.core.data.shared_content import Key
@@ -21,8 +21,10 @@ class SharedLibraries:
     hand, each with the shared version at that time. They are left alone until that version changes.
     """
 
-    def __init__(self, server: Server, core: Core, engine: Engine, own: dict[str, int]) -> None:
-        self._own = own
+    def __init__(
+        self, server: Server, core: Core, engine: Engine, own: dict[str, int], unclaimed: set[Key]
+    ) -> None:
+        self._own, self._unclaimed = own, unclaimed
         self._server = server
         self._core = core
         self._engine = engine
@@ -30,35 +32,44 @@ class SharedLibraries:
         self._wanted: Mapping[Key, bytes | None] = {}
         self._synced: object = None
         """The table of libraries after the last sync. Every change, as by a loaded file, replaces it."""
-        self.local: set[Key] = set()
+        self.held: dict[int, set[Key]] = {}
+        """By client ID, the libraries that it has changed here, and that are being shared."""
         self.failures: dict[Key, str] = {}
 
     def code(self, key: Key) -> bytes | None:
         library = self._libraries.by_name.get(key[1].decode("latin-1"))
         return None if library is None else library.code
 
-    def want(self, wanted: Mapping[Key, bytes | None], changed: Iterable[Key]) -> None:
+    def want(self, wanted: Mapping[Key, bytes | None]) -> None:
         self._wanted, self._synced, self.failures = wanted, None, {}
         self._libraries.shared_codes = frozenset(filter(None, wanted.values()))
-        self.local.difference_update(changed)
 
     def role_changed(self) -> None:
-        self.want(self._wanted, list(self.local))
+        self.held.clear()
+        self.want(self._wanted)
+
+    def release(self, client_id: int) -> None:
+        if self.held.pop(client_id, None):
+            self._synced = None
+
+    def is_own(self, key: Key) -> bool:
+        return self._own.get(key[1].hex()) == self._core.shared.content.get(*key).version
+
+    def _is_held(self, key: Key) -> bool:
+        return any(key in keys for keys in self.held.values())
 
     def outdated(self) -> list[Key]:
-        return [key for key in self._differing() if key not in self.local]
+        return [key for key in self._differing() if not self._is_held(key)]
 
     def _differing(self) -> list[Key]:
-        content = self._core.shared.content
-        keys = (key for key, code in self._wanted.items() if self.code(key) != code)
-        return [key for key in keys if self._own.get(key[1].hex()) != content.get(*key).version]
+        return [key for key, code in self._wanted.items() if self.code(key) != code and not self.is_own(key)]
 
     def track_own(self) -> bool:
         """Makes FUNCTION writes last in a cluster that is managed by hand. Returns whether there were any."""
         is_tracked = self._wanted and not self._server.loading and not self._core.management.is_managed
         # A replica that is in sync differs only through its primary's writes.
         is_in_sync = self._server.replication.primary is not None and not self._server.replication.is_stale
-        keys = [key for key in self._differing() if is_in_sync or key in self.local] if is_tracked else []
+        keys = [key for key in self._differing() if is_in_sync or self._is_held(key)] if is_tracked else []
         self._own |= {key[1].hex(): self._core.shared.content.get(*key).version for key in keys}
         return bool(keys)
 
@@ -108,6 +119,7 @@ class SharedLibraries:
                 return False
             argv = [b"FUNCTION", b"LOAD", b"REPLACE", code]
         self.failures.pop(key, None)
+        self._unclaimed.add(key)
         self._server.scripting.schedule_gc()
         if self._server.propagates():
             self._engine.propagate(0, argv)

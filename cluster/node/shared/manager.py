@@ -1,17 +1,17 @@
 """Puts each version of the shared state into effect, and reports what this node could not apply.
 
-An entry is applied only when it changes, so a local CONFIG SET or ACL SETUSER lasts until then.
+An entry is applied only when it changes, so a CONFIG SET on one node lasts until then.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
-from copy import copy
 from functools import partial
+from itertools import filterfalse
 from typing import Final
 
 from starling.cluster.core.core import Core
-from starling.cluster.core.data.shared_content import EMPTY, Content, Entry, Key, Kind
+from starling.cluster.core.data.shared_content import EMPTY, Entry, Key, Kind
 from starling.cluster.core.data.shared_io import SharedAnswered, SharedApplied, SharedEffect
 from starling.cluster.engine.engine import Engine
 from starling.cluster.node.config.changes import ConfigChanges
@@ -24,9 +24,7 @@ from starling.cluster.node.shared.admission import ClientAdmission
 from starling.cluster.node.shared.adoption import MemberIds
 from starling.cluster.node.shared.directives import APPENDONLY, apply_directive
 from starling.cluster.node.shared.first_aid import FirstAid
-from starling.cluster.node.shared.history import untouched_parts
 from starling.cluster.node.shared.libraries import SharedLibraries
-from starling.cluster.node.shared.own_values import fingerprints, with_parts_of
 from starling.cluster.node.shared.precedence import Precedence
 from starling.cluster.node.shared.submitter import Submitter, describe_failures
 from starling.cluster.node.world import World
@@ -88,7 +86,11 @@ class SharedManager:
         self._precedence = precedence
         self._data_set, self._folder = persistence.data_set, persistence.aof.folder
         self._admission = ClientAdmission(world, server, core, precedence)
-        self._libraries = SharedLibraries(server, core, engine, precedence.file.own_libraries)
+        self._unclaimed: set[Key] = set()
+        """The libraries and deleted users whose last change has come through another node."""
+        self._libraries = SharedLibraries(
+            server, core, engine, precedence.file.own_libraries, self._unclaimed
+        )
         self._submitter = Submitter(world, server, core, precedence)
         self._content = EMPTY
         self._entries: dict[Key, Entry] = {}
@@ -145,7 +147,7 @@ class SharedManager:
         if self._server.scripting.is_suspended:
             return
         self._first_aid.tick()
-        if not (self._content.version or self._content.entries):
+        if not (self._content.version or self._content.entries or self._stored_to_share()):
             return
         self.sync_libraries()
         if self._track_aof() | (self._data_set.is_loaded and self._libraries.track_own()):
@@ -165,7 +167,15 @@ class SharedManager:
         others = self._core.members.others
         live = [peer.node_id for peer in others if not peer.failed]
         failed = [peer.node_id for peer in others if peer.failed]
-        self._precedence.plan_adoption(MemberIds(self._core.me.node_id, live, failed), local, draft)
+        members = MemberIds(self._core.me.node_id, live, failed)
+        self._precedence.plan_adoption(members, local, self._stored_to_share(), draft)
+
+    def _stored_to_share(self) -> dict[Key, bytes | None]:
+        """Returns what commands have changed on this node alone, as before its cluster managed itself."""
+        stored = {} if self._core.shared.why_unavailable else self._server.host.local_changes.values()
+        return {
+            key: each for key, each in stored.items() if key[0] == Kind.USER or key in self._precedence.own
+        }
 
     # Applying
 
@@ -190,39 +200,40 @@ class SharedManager:
             self._admission.end()
 
     def _take_content(self) -> None:
-        before, old, self._content = self._entries, self._content, self._core.shared.in_force
+        before, self._content = self._entries, self._core.shared.in_force
+        self._server.host.local_changes.drop_replaced()
         self._reported = None
         entries = self._entries = shared_entries(self._content)
         changed = {key for key, _ in before.items() ^ entries.items()}
+        self._unclaimed.intersection_update(entries)
         if DEFAULT_USER in changed and REQUIREPASS in entries:
             changed.add(REQUIREPASS)
         self._server.users.member.set_secrets(self._content.get(*MEMBER_LOGIN).value or b"")
         self._track_aof()
         # A user whose tombstone was dropped for its age stays deleted.
-        self._apply(sorted(key for key in changed if key in entries or before[key].value is not None), old)
+        self._apply(sorted(key for key in changed if key in entries or before[key].value is not None))
         self._track_aof()
         if any(kind == Kind.LIBRARY for kind, _ in changed):
             codes = {key: entry.value for key, entry in entries.items() if key[0] == Kind.LIBRARY}
-            self._libraries.want(codes, changed)
+            self._libraries.want(codes)
             self._report_by_ms = self._world.now_ms() + _LIBRARY_WAIT_MS
         self._log_conflicts()
         self._log_unstored()
 
-    def _apply(self, keys: list[Key], before: Content = EMPTY) -> None:
+    def _apply(self, keys: list[Key]) -> None:
         revoked = set()
-        for key in keys:
+        for key in filterfalse(self._server.host.local_changes.has, keys):
             (kind, name), value = key, self._precedence.wanted(self._content, key)
             error = ""
             if kind == Kind.USER:
-                old = before.get(*key).value if key not in self._failures else None
-                if value and old and (current := self._current(key)):
-                    kept = untouched_parts(before, self._content, key, fingerprints(key, old))
-                    value = with_parts_of(value, current, kept)
                 if _logins(self._current(key)) - _logins(value):
                     revoked.add(as_text(name))
                 if value is None:
-                    self._server.users.remove(name)
+                    is_removed = self._server.users.remove(name)
+                    if is_removed and self._data_set.is_loaded and not self._submitter.is_sending(key):
+                        self._unclaimed.add(key)
                 else:
+                    self._unclaimed.discard(key)
                     error = self._server.users.define(name, value)
             elif kind == Kind.DIRECTIVE and value is not None and self._data_set.is_loaded:
                 error = apply_directive(self._server, self._config_changes, as_text(name), value)
@@ -331,9 +342,6 @@ class SharedManager:
     def submit(self, session: Session, plan: Plan, done: Callable[[Reply], None]) -> None:
         self._submitter.submit(session, plan, done)
 
-    def applied_entry(self, key: Key) -> Entry | None:
-        return None if key in self._failures else self._entries.get(key)
-
     def differences(self) -> Iterator[Difference]:
         precedence, failures = self._precedence, self._failures | self._libraries.failures
         conflicts = dict(decision.conflicts(precedence.tracker.state, self._content))
@@ -342,7 +350,9 @@ class SharedManager:
             if key in failures:
                 yield Difference(key, "failed", failures[key])
             elif self._current(key) != precedence.wanted(self._content, key):
-                yield Difference(key, "local")
+                is_stored = key[0] != Kind.DIRECTIVE or self._server.host.local_changes.has(key)
+                if key[0] != Kind.LIBRARY or self._libraries.is_own(key):  # Otherwise it is on its way.
+                    yield Difference(key, "edited" if is_stored else "local")
             elif key in conflicts:
                 detail = as_text(precedence.own[key]) if is_public(key) else ""
                 yield Difference(key, "edited" if conflicts[key] else "overridden", detail)
@@ -354,11 +364,19 @@ class SharedManager:
         if self._data_set.is_loaded:
             self._libraries.sync()
 
-    def keep_libraries(self, keys: Iterable[Key]) -> None:
-        self._libraries.local.update(keys)
+    def hold_libraries(self, session: Session, keys: Iterable[Key]) -> None:
+        self._libraries.held.setdefault(session.id, set()).update(keys)
         if self._libraries.track_own():
             self._save()
             self._precedence.file.wait(_FINAL_SAVE_MS)
+
+    def release_libraries(self, session: Session) -> None:
+        self._libraries.release(session.id)
+
+    def claim(self, key: Key) -> bool:
+        is_unclaimed = key in self._unclaimed
+        self._unclaimed.discard(key)
+        return is_unclaimed
 
     def take_own_users(self, loaded: Users, text: str) -> Plan:
         before = user_values(self._server.users)
@@ -388,7 +406,7 @@ class SharedManager:
         return external == valid or external == _logins(evaluate(*found).users[DEFAULT_USER])
 
     def before_saving(self) -> ServerOptions:
-        options, precedence = copy(self._server.options), self._precedence
+        options, precedence = self._server.options.snapshot(), self._precedence
         found = precedence.tracker.configuration if precedence.tracker.read_files() else None
         for key in {*self._entries, REQUIREPASS} if DEFAULT_USER in self._entries else self._entries:
             is_secret = key[0] == Kind.DIRECTIVE and key in precedence.own and not is_public(key)
@@ -396,19 +414,6 @@ class SharedManager:
                 name = key[1].decode()
                 kept = precedence.own[key] if found is None else directive_value(found.options, name)
                 options.assign(name, as_text(kept))
-        has_line = found is None or DEFAULT_USER in {*precedence.file.loaded, *precedence.file.written}
-        is_changed = any(self._current(key) != precedence.own[key] for key in (DEFAULT_USER, REQUIREPASS))
-        if DEFAULT_USER in self._entries:
-            implied = Users()
-            implied.require_password(options.requirepass)
-            is_changed = not (
-                self._current(DEFAULT_USER)
-                == self._entries[DEFAULT_USER].value
-                == user_value(implied.default)
-            )
-        if not (has_line or is_changed):
-            # A `user default` line would add no information, but would override a later edit of requirepass.
-            options.user = tuple(line for line in options.user if line[0] != "default")
         return options
 
     def after_saving(self, *, directives: bool, users: bool) -> None:

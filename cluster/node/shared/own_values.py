@@ -69,12 +69,6 @@ def parts_set_by(rule: bytes) -> list[Part]:
     return [Part.ENABLED if rule in (b"on", b"off") else Part.VALUE]
 
 
-def with_parts_of(wanted: bytes, current: bytes, kept: set[Part]) -> bytes:
-    """Returns a user that has the `kept` parts of the `current` one."""
-    local = parts(DEFAULT_USER, current)
-    return user_of(parts(DEFAULT_USER, wanted) | {part: local[part] for part in kept})
-
-
 def fingerprint(part: Part, item: bytes) -> str:
     return part + sha256(item).hexdigest()[:12]
 

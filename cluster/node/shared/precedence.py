@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 
 from starling.cluster.core.data.shared_content import Content, Key, Kind
 from starling.cluster.node.config.sources import ConfigSources
@@ -11,10 +11,12 @@ from starling.cluster.node.shared import decision, default_user, outdating
 from starling.cluster.node.shared.adoption import MemberIds, choose, own_edits, updated_lists
 from starling.cluster.node.shared.earlier_rules import replaced_key
 from starling.cluster.node.shared.edits import EditTracker
-from starling.cluster.node.shared.history import ADOPTED, Replacement, history_entry
+from starling.cluster.node.shared.history import ADOPTED, Replacement, former, history_entry
 from starling.cluster.node.shared.own_file import OwnFile
 from starling.cluster.node.shared.own_values import (
+    Part,
     directive_values,
+    fingerprint,
     fingerprints,
     parts_set_by,
     stated_directives,
@@ -64,7 +66,7 @@ class Precedence:
 
     def _log_missing(self, content: Content, keys: list[Key]) -> None:
         for key in keys:
-            if (entry := shared_entry(content, key)) is not None and entry.value is not None:
+            if shared_entry(content, key) and self.wanted(content, key) is not None:
                 text = f"The {label(key)} was removed from this node's configuration, but is still shared."
                 self._log("warning", text)
 
@@ -73,6 +75,9 @@ class Precedence:
         written = (self.file.written.get(key, {}) for key in default_user.sources(DEFAULT_USER))
         is_written = any(map(default_user.has_passwords, written))
         return is_written or credentials(self.own[DEFAULT_USER]) != [b"nopass"]
+
+    def was_replaced(self, content: Content, key: Key, password: bytes) -> bool:
+        return fingerprint(Part.PASSWORDS, password) in former(content, key)
 
     def saved(self, kinds: list[Kind], changed: dict[Key, bytes | None]) -> None:
         """Called when the node has written its files. Its `changed` values become edits."""
@@ -86,17 +91,20 @@ class Precedence:
     def wanted(self, content: Content, key: Key) -> bytes | None:
         return decision.wanted(self.tracker.state, content, key)
 
-    def plan_adoption(self, members: MemberIds, local: Iterable[Key], draft: Draft) -> None:
-        """Adds to `draft` the edits that all other live members have too. Also updates this node's list of
-        its remaining edits and of the directives that `local` commands have changed.
+    def plan_adoption(
+        self, members: MemberIds, local: Iterable[Key], stored: Mapping[Key, bytes | None], draft: Draft
+    ) -> None:
+        """Adds to `draft` the edits that all other live members have too. The changes that commands have
+        `stored` on this node count as edits. Also updates this node's list of its remaining edits and of the
+        directives that `local` commands have changed.
         """
-        edits = own_edits(self.tracker.state, draft.content, members)
+        edits = {**own_edits(self.tracker.state, draft.content, members), **stored}
         if REQUIREPASS in edits or (edits and members.failed):
             self.tracker.read_files()  # Only then does the choice depend on edits that are not loaded.
         adopted, tokens = choose(self.tracker.state, draft.content, members, edits)
         for key in adopted:
             name, value = as_text(key[1]), edits[key]
-            if key[0] == Kind.USER or value is None:
+            if key[0] == Kind.USER or value is None or key in stored:
                 draft.written[key] = value
             elif not why_not_shared(name, as_text(value)):
                 draft.set_directives({name: as_text(value)})

@@ -105,6 +105,9 @@ class Submitter:
         sessions = (change.session for change in islice(self.queue, len(self._sent)))
         return [each for each in sessions if each is not None and each.waiting is not None]
 
+    def is_sending(self, key: Key) -> bool:
+        return any(key in keys for keys, _ in self._sent)
+
     def submit(self, session: Session | None, plan: Plan, done: Callable[[Reply], None]) -> None:
         self.queue.append(
             Change(session, plan, done, self._world.now_ms(), self._core.shared.content.version)

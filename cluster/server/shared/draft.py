@@ -7,11 +7,10 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from typing import Protocol, TypeAlias
 
-from starling.cluster.core.data.shared_content import Content, Entry, Key, Kind
+from starling.cluster.core.data.shared_content import Content, Key, Kind
 from starling.cluster.server.shared.entries import (
     DEFAULT_USER,
     REQUIREPASS,
-    UNSHARED,
     credentials,
     directive_value,
     password_rule,
@@ -19,7 +18,7 @@ from starling.cluster.server.shared.entries import (
     user_value,
     with_credentials,
 )
-from starling.cluster.session.acl.rules import as_text
+from starling.cluster.session.acl.rules import as_text, selector_text
 from starling.cluster.session.acl.users import UserError, Users
 from starling.cluster.spec.errors import CommandError
 from starling.cluster.spec.options import BY_NAME, ChangeRefused, ServerOptions
@@ -33,24 +32,8 @@ class OwnValues(Protocol):
     def has_password(self) -> bool:
         """Whether this node's configuration gives the default user a password, or will after a restart."""
 
-
-def _with_later_login(
-    shared: bytes | None, local: bytes | None, base: bytes | None, rules: Sequence[bytes]
-) -> bytes | None:
-    """Returns the user to which the rules apply. If this node has deleted it or changed its passwords since
-    `base`, starting from the shared user would bring a retired password back.
-    """
-    if not (shared and local and base):
-        return local if shared == base else shared
-    passwords = credentials(local)
-    edits_passwords = any(rule.startswith((b">", b"<", b"#", b"!")) for rule in rules)
-    if not edits_passwords or credentials(shared) != credentials(base) or b"nopass" in passwords:
-        return shared
-    # Removing a password that only this node has already removed must succeed.
-    removed = {password_rule(rule[1:]) for rule in rules if rule.startswith(b"<")}
-    removed |= {b"#" + rule[1:] for rule in rules if rule.startswith(b"!")}
-    extra = [each for each in credentials(shared) if each in removed and each not in passwords]
-    return with_credentials(shared, passwords + extra)
+    def was_replaced(self, content: Content, key: Key, password: bytes) -> bool:
+        """Whether the cluster remembers that a user has had this password, given as `#hash`."""
 
 
 class Draft:
@@ -69,7 +52,7 @@ class Draft:
         """Returns the value with this change so far, or `local` if it is not shared."""
         if key in self.written:
             new = self.written[key]
-            return self._own.own.get(key) if new == (None if key[0] == Kind.DIRECTIVE else UNSHARED) else new
+            return self._own.own.get(key) if new is None and key[0] == Kind.DIRECTIVE else new
         entry = shared_entry(self.content, key)
         return local if entry is None else entry.value
 
@@ -104,30 +87,52 @@ class Draft:
         return OK
 
     def set_user(
-        self, name: bytes, rules: Sequence[bytes], local: bytes | None, base: Entry | None = None
+        self,
+        name: bytes,
+        rules: Sequence[bytes],
+        local: bytes | None,
+        *,
+        overrides: bool = False,
+        may_repeat: bool = False,
     ) -> Reply:
-        """`local` is this node's definition of the user, and `base` the shared one that it had applied."""
-        trial = Users(all_channels=self.directive("acl-pubsub-default") == b"allchannels")
-        old = self.value((Kind.USER, name), local)
-        if base is not None and base == shared_entry(self.content, (Kind.USER, name)):
-            old = _with_later_login(old, local, base.value, rules)
+        """`local` is this node's definition of the user, which `overrides` the shared one if a command has
+        changed it on this node alone.
+
+        With `may_repeat`, the client may be sending the same rules to each node in turn. They must then
+        succeed on every node, and add a selector only once.
+        """
+        key, trial = (
+            (Kind.USER, name),
+            Users(all_channels=self.directive("acl-pubsub-default") == b"allchannels"),
+        )
+        old = local if overrides and key not in self.written else self.value(key, local)
         is_reset = b"reset" in map(bytes.lower, rules)
         if old and (error := trial.define(name, old)) and not is_reset:
             raise CommandError(f"ERR This node cannot change the user without losing a rule: {error}")
         try:
-            trial.set(name, rules)
+            trial.set(name, [*self._removed_before(key, old, rules if may_repeat else ()), *rules])
         except UserError as error:
             raise CommandError(f"ERR {error}".encode(errors="surrogateescape")) from error
-        self.rules[Kind.USER, name] += rules
-        new = self.written[Kind.USER, name] = user_value(trial.get(name)) or b""
+        if may_repeat and (user := trial.get(name)):
+            user.selectors[1:] = {selector_text(each): each for each in user.selectors[1:]}.values()
+        self.rules[key] += rules
+        new = self.written[key] = user_value(trial.get(name)) or b""
         if trial.define(name, new) or user_value(trial.get(name)) != new:
             raise CommandError(
                 "ERR The user cannot be shared, because ACL LIST would not reproduce its rules"
             )
         return OK
 
-    def delete_users(self, names: Iterable[bytes]) -> Reply:
-        count = 0
+    def _removed_before(self, key: Key, user: bytes | None, rules: Sequence[bytes]) -> list[bytes]:
+        """Returns the passwords that the rules remove, and that an earlier change has removed already."""
+        named = [password_rule(each[1:]) for each in rules if each.startswith(b"<")]
+        named += [b"#" + each[1:] for each in rules if each.startswith(b"!")]
+        held = credentials(user)
+        missing = [each for each in named if each not in held and b"nopass" not in held]
+        return [each for each in missing if self._own.was_replaced(self.content, key, each)]
+
+    def delete_users(self, names: Iterable[bytes], count: int = 0) -> Reply:
+        """`count` of them were deleted through another node, as the first step of the same client."""
         for name in names:
             count += bool(self.value((Kind.USER, name), user_value(self._users.get(name))))
             self.written[Kind.USER, name] = None  # Another node's ACL file may have the user.

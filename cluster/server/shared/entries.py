@@ -19,7 +19,7 @@ DEFAULT_USER: Final[Key] = Kind.USER, DEFAULT
 REQUIREPASS: Final[Key] = Kind.DIRECTIVE, b"requirepass"
 MEMBER_LOGIN: Final[Key] = Kind.INTERNAL, b"member-login"
 UNSHARED: Final = b""
-"""The value of a user or library that is left to each node again."""
+"""In stored states up to release 2.0, the value of a library that is left to each node."""
 KIND_NAMES: Final[dict[int, str]] = {Kind.DIRECTIVE: "directive", Kind.USER: "user", Kind.LIBRARY: "library"}
 
 

@@ -31,3 +31,10 @@ class FileReport(NamedTuple):
     """Whether there is an ACL file, or a `user` line for another user than `default`."""
     free_bytes: int | None
     """The free space in `dir`, if known."""
+
+
+class EditedError(OSError):
+    """A save would undo an edit that the node has not loaded. The text is for the client."""
+
+    def __init__(self, text: str) -> None:
+        super().__init__(0, text)

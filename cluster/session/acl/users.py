@@ -39,6 +39,8 @@ class Users:
         self.member = MemberLogin()
         self._external_hash = b""
         """The hash of `requirepass` if that came from a file or the environment, else empty."""
+        self._required = ""
+        """The value of `requirepass`, which applies if an ACL file has no line for the default user."""
         self.had_external_password = False
         self._fallback_hash = b""
         """The hash of the external password, or of the one that CONFIG SET has put in its place."""
@@ -121,6 +123,7 @@ class Users:
         override a new password in its source.
         """
         hashed = hash_of(password.encode(errors="surrogateescape"))
+        self._required = password
         self._external_hash = hashed if is_external else b""
         self.had_external_password |= is_external
         self._fallback_hash = hashed if password and self.had_external_password else b""
@@ -158,6 +161,7 @@ class Users:
     def parse(self, text: str, path: str) -> Users:
         """Returns the users that replace() would leave, or raises UserError with every error."""
         found = Users(all_channels=self.all_channels)
+        found.require_password(self._required)
         errors = "".join(found.read(text, path))
         if errors:
             raise UserError(

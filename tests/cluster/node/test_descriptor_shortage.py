@@ -58,7 +58,7 @@ class Starved(ServerProcess):
 
     def __init__(self, stack, folder, *arguments):
         folder.mkdir()
-        (folder / "users.acl").touch()
+        (folder / "users.acl").write_text("user default on nopass ~* &* +@all")
         self.stack, self.bus_port, self.metrics_port = stack, free_port(), free_port()
         config = f"cluster-port {self.bus_port}\nmetrics-port {self.metrics_port}\n"
         config += "appendonly yes\nsave 3600 1\naclfile users.acl\nrepl-ping-replica-period 10\n"

@@ -87,7 +87,7 @@ def test_the_files_that_a_peer_ships_and_rewrites_start_a_node(
     text = re.sub(r"(?m)^dir .*", "", text)
     text += f"\nport {port}\nbind 127.0.0.1\ndir {tmp_path}\npidfile ''\nlogfile ''\ndaemonize no\n"
     config.write_text(text + "enable-debug-command yes\n" + ("aclfile users.acl\n" if has_acl_file else ""))
-    (tmp_path / "users.acl").touch()
+    (tmp_path / "users.acl").write_text("user default on nopass ~* &* +@all")
     writer = start(str(config), command=[program])
     writer.wait_for("Ready to accept connections")
     with redis.Redis("127.0.0.1", port) as client:

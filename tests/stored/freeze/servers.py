@@ -32,7 +32,7 @@ def server(release: Release) -> dict[str, Any]:
     version, port, record = release.version, release.port, {}
     users = "aclfile users.acl" if version >= 2 else "# No users."
     release.configure([port], "appendonly yes", "appendfsync always", "slowlog-max-len 77", users)
-    (release.dir_of(port) / "users.acl").touch()
+    (release.dir_of(port) / "users.acl").write_text("user default on nopass ~* &* +@all\n")
     if version == 1:  # It has no FUNCTION command, but keeps the functions that come with its data.
         (release.dir_of(port) / "appendonly.aof").write_bytes(encode_command(_LOAD))
     [client] = release.start([port])
@@ -45,6 +45,8 @@ def server(release: Release) -> dict[str, Any]:
 
     if version >= 2:
         run(client, f"ACL SETUSER {USER}", "ACL SETUSER retired off", "ACL SAVE")
+    if version >= 11:  # Only the `.access` file has this change.
+        run(client, "ACL SETUSER app >stored")
     run(client, "CONFIG SET maxmemory-samples 7", "CONFIG REWRITE")
     send_to_owners([client], [*key_writes(version, large=True), *index_writes(version)])
     if version >= 2:

@@ -44,7 +44,7 @@ from starling.tools.lib.local.node_dir import NodeDir, running_nodes
 from starling.tools.lib.local.options import is_loopback_only, shape_directives, shape_in
 from starling.tools.lib.local.ports import BUS_OFFSET, require_free
 from starling.tools.lib.local.processes import NODE_COMMAND, start, stop, wait_until_serving
-from starling.tools.lib.local.shared_state import shared_values
+from starling.tools.lib.local.shared_state import command_passwords, shared_values
 from starling.tools.lib.local.tls import TlsFiles, tls_files
 from starling.tools.lib.local.unsharded import PlainPorts, port_names, reserve, shifted
 from starling.tools.lib.members.form import form, wait_until_healthy
@@ -66,7 +66,19 @@ _FAILOVER_TIMEOUTS = 3
 """How many node timeouts `up` waits for a replica to take over from a primary that it cannot start."""
 _NODE_FILES = ("nodes.conf", "dump.rdb", "appendonlydir", "appendonlydir.owner", "redis.conf")
 _NODES_CONF_SUFFIXES = (
-    *("", ".lock", ".reserve", ".tmp", ".recent", ".recent.spare", ".acked", ".shared", ".own", ".key"),
+    *(
+        "",
+        ".lock",
+        ".reserve",
+        ".tmp",
+        ".recent",
+        ".recent.spare",
+        ".acked",
+        ".shared",
+        ".own",
+        ".key",
+        ".access",
+    ),
     *(".synced", ".syncing", ".spare"),  # Releases up to 1.0 wrote these.
 )
 _NAMED_FILES = ("dbfilename", "appenddirname", "aclfile")
@@ -189,19 +201,19 @@ class LocalCluster:
         return Access(login, tls.context() if tls else None, partial(self._other_passwords, password))
 
     def _other_passwords(self, own: str) -> list[str]:
-        """A new node has its `own` password until it has joined. One that ACL SETUSER has shared is stored
+        """A new node has its `own` password until it has joined. One that ACL SETUSER has set is stored
         only as a hash, so it must come from the user.
         """
-        shared = self._shared_passwords()
+        shared = self._command_passwords()
         return [*shared, *login_of(None, None), own] if shared else []
 
-    def _shared_passwords(self) -> list[str]:
-        found = (each for each in self.node_dirs if any(each.folder.glob("*.shared")))
-        return shared_values(map(self._nodes_conf, found), "requirepass")
+    def _command_passwords(self) -> list[str]:
+        found = (each for each in self.node_dirs if {".shared", ".access"} & _suffixes(each.folder))
+        return command_passwords([*map(self._nodes_conf, found)])
 
     @property
     def has_password(self) -> bool:
-        return bool(self.access.login) or any(self._shared_passwords()[:1])
+        return bool(self.access.login) or any(self._command_passwords()[:1])
 
     def _connect(self, node_dir: NodeDir) -> Client:
         return Client((HOST, node_dir.port), self._access_to(node_dir), timeout_s=_TIMEOUT_S)
@@ -545,3 +557,7 @@ def _delete(paths: Sequence[Path]) -> None:
             path.unlink(missing_ok=True)
     for folder in {path.parent for path in paths if path.parent.is_dir()}:
         sync_folder(folder)  # A nodes.conf that came back would be taken for a node.
+
+
+def _suffixes(folder: Path) -> set[str]:
+    return {each.suffix for each in folder.glob("*")}

@@ -1,8 +1,8 @@
-"""Reads the shared directives from the private files of local nodes, which needs no login."""
+"""Reads what commands have set from the private files of local nodes, which needs no login."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from pathlib import Path
 
@@ -23,3 +23,18 @@ def shared_values(nodes_confs: Iterable[Path], directive: str) -> list[str]:
     copies.sort(key=lambda copy: -copy.version)
     values = (copy.get(Kind.DIRECTIVE, directive.encode()).value or b"" for copy in copies if copy.version)
     return [value.decode(errors="surrogateescape") for value in dict.fromkeys(values)]
+
+
+def command_passwords(nodes_confs: Sequence[Path]) -> list[str]:
+    """Returns the values that commands have given requirepass, with "" for a node where they have changed
+    only users. The list is empty if the nodes have stored nothing.
+    """
+    found = shared_values(nodes_confs, "requirepass")
+    for path in nodes_confs:
+        with suppress(OSError, ValueError):
+            data = Path(f"{path}.access").read_bytes()
+            from starling.cluster.node.access.change_file import decode  # It is slow to import.
+
+            change = decode(data).get((Kind.DIRECTIVE, b"requirepass"))
+            found.append(((change and change.value) or b"").decode(errors="surrogateescape"))
+    return [*dict.fromkeys(found)]

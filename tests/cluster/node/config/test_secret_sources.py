@@ -157,7 +157,7 @@ def test_an_empty_password_file_stops_the_start(start: Start, tmp_path: Path) ->
 @pytest.mark.slow
 def test_a_rewrite_cannot_leave_the_password_to_an_acl_file_that_lacks_it(tmp_path: Path) -> None:
     (tmp_path / "redis.conf").write_text("bind 127.0.0.1\naclfile users.acl\n")
-    (tmp_path / "users.acl").touch()
+    (tmp_path / "users.acl").write_text("user default on nopass ~* &* +@all")
     with running(tmp_path, "first-password", "first-password") as client:
         client.config_rewrite()
         client.config_set("requirepass", "third")

@@ -12,7 +12,10 @@ import pytest
 from starling.cluster.core.data.shared_content import EMPTY, Header
 from starling.cluster.core.data.shared_io import EditShared, SharedAnswered, SharedChanged
 from starling.cluster.engine.engine import Engine
+from starling.cluster.node.access.saving import ConfigSaver
+from starling.cluster.node.access.stored_changes import StoredChanges
 from starling.cluster.node.config.acl_file import load_users
+from starling.cluster.node.config.sources import Configuration
 from starling.cluster.node.engine_host import NodeEngineHost, ProcessInfo
 from starling.cluster.node.persistence.aof_folder import AofFolder
 from starling.cluster.node.runtime.log import Log
@@ -66,6 +69,7 @@ class _Core:
             store=SimpleNamespace(staged=EMPTY),
             unstored=SimpleNamespace(entries={}, names=[], next_serial=lambda _key, unix_ms: unix_ms),
         )
+        self.primary_ids = (node_id,)
         self.management = SimpleNamespace(is_managed=True)
         self.local_copy = SimpleNamespace(is_comparing_data=False)
 
@@ -91,6 +95,7 @@ class _Node:
         self.data_set = SimpleNamespace(is_loaded=False)
         self.config_changes = SimpleNamespace(apply=lambda _name: None)
         folder, hashes = AofFolder(world.files, log, options), password_hashes(options)
+        own_options = options.snapshot()
         precedence = Precedence(world, log, options, core.shared.content, process.sources)
         preset_directives(options, core.shared.content, precedence, folder, log)
         self.engine_host = host = NodeEngineHost(world, log, options, None, process, self)
@@ -101,6 +106,9 @@ class _Node:
         acl_text = load_users(server.users, world.files, options)
         self.engine = Engine(server)
         server.core = core
+        own = Configuration(own_options, acl_text)
+        self.stored_changes = StoredChanges(world, log, server, own, process.sources, lambda: True)
+        self.config_saver = ConfigSaver(world.files, server, self.stored_changes, process.sources, acl_text)
         self.passwords = JoinPasswords(server, core, precedence, hashes)
         files = SimpleNamespace(data_set=self.data_set, aof=SimpleNamespace(folder=folder))
         server.sharing = self.shared = SharedManager(
@@ -108,6 +116,7 @@ class _Node:
         )
         self.cluster = SimpleNamespace(shared=self.shared)
         self.shared.start(acl_text)
+        self.stored_changes.start()
 
     def start(self):
         self.data_set.is_loaded = True
@@ -117,6 +126,7 @@ class _Node:
     def _tick(self):
         self.core.me.seen_ms = self.world.now_ms()
         self.shared.tick()
+        self.stored_changes.tick()
         assert not self.server.statistics.unexpected_errors, self.world.lines
         self.world.later(_TICK_MS * 1000, "tick", self._tick)
 

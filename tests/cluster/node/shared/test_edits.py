@@ -266,7 +266,7 @@ def test_a_rotation_node_by_node_outlasts_a_shared_change_of_permissions(configu
     cluster.do("ACL SETUSER app +set")
     cluster.run(3000)
     assert cluster.valid("app") == ["B"] * 3
-    assert differences(cluster.replica).get("app") == ("overridden" if saves else "local")
+    assert "app" not in differences(cluster.replica)
 
 
 def test_acl_load_deletes_a_user_whose_line_was_removed_before_a_restart(configured):
@@ -372,7 +372,7 @@ def test_acl_load_takes_back_a_saved_login_but_restores_none(configured):
     cluster = configured(acl=["user app on >A", "user ops off >A"])
     cluster.edit("user late ", "on >A", ACL)
     template = cluster.primary.disk.contents[ACL]
-    for request in ("SETUSER app >B", "SETUSER ops on", "SETUSER late on >A", "DELUSER late", "SAVE"):
+    for request in ("SETUSER app >B", "SETUSER ops on", "SETUSER late on >A", "SAVE", "DELUSER late", "SAVE"):
         cluster.do(f"ACL {request}")
     cluster.primary.disk.contents[ACL] = template
     cluster.do("CONFIG SET hz 12")
@@ -413,8 +413,7 @@ def test_an_edit_of_a_rule_for_an_absent_command_is_shared(configured):
     cluster.do("ACL SETUSER app resetpass >B -keys")
     cluster.edit("user app ", "on >A +@all -keys -ts.add", ACL)
     cluster.roll()
-    cluster.edit("user app ", None, ACL)
-    cluster.roll()
+    cluster.roll("blank")
     assert all(user_value(user(host, "app")).endswith(b"-keys -ts.add") for host in cluster.hosts)
     assert cluster.valid("app") == ["B"] * 3
 
@@ -470,8 +469,9 @@ def test_a_node_that_was_down_during_a_change_follows_the_later_edit_of_the_othe
 
 def test_the_first_shared_change_of_permissions_keeps_a_password_that_one_node_has_loaded(configured):
     cluster = configured(acl=["user app on >A"])
+    cluster.do("CONFIG SET hz 12")
     cluster.edit("user app ", "on >B", ACL)
-    cluster.do("ACL LOAD", cluster.replica)
+    cluster.restart_with(cluster.replica)
     cluster.do("ACL SETUSER app +get")
     assert sorted(cluster.valid("app")) == ["A", "A", "B"]
     cluster.roll()
@@ -479,13 +479,13 @@ def test_the_first_shared_change_of_permissions_keeps_a_password_that_one_node_h
 
 
 @pytest.mark.parametrize("source", ["line", "flag", "variable"])
-def test_a_rewrite_keeps_a_local_password_that_was_never_shared(configured, source):
+def test_a_rewrite_keeps_a_password_that_was_set_on_one_node(configured, source):
     cluster, _ = with_password(configured, source)
     host = cluster.replica
     for request in ("CONFIG SET requirepass B", "CONFIG REWRITE"):
         cluster.do(request, host)
     cluster.restart_with(host)
-    assert sorted(cluster.valid()) == ["A", "A", "B"]
+    assert cluster.valid() == ["B"] * 3
 
 
 def test_a_rewrite_does_not_hide_a_later_requirepass_in_a_cluster_that_is_managed_by_hand():
@@ -549,13 +549,13 @@ def test_a_shared_change_builds_on_a_command_that_ran_on_each_node(configured, i
 
 @pytest.mark.parametrize("request_", ["ACL SETUSER default >D", "CONFIG SET requirepass D"])
 @pytest.mark.parametrize("on_author", [False, True])
-def test_a_new_password_keeps_a_permission_that_was_revoked_locally(configured, request_, on_author):
+def test_a_new_password_keeps_a_permission_that_was_revoked_on_one_node(configured, request_, on_author):
     cluster = configured("requirepass A")
     cluster.do("CONFIG SET requirepass B")
     host = cluster.owner() if on_author else cluster.replica
     cluster.do("ACL SETUSER default -flushall", host)
     cluster.do(request_)
-    assert [each for each in cluster.hosts if b"-flushall" in user_value(user(each, "default"))] == [host]
+    assert all(b"-flushall" in user_value(user(each, "default")) for each in cluster.hosts)
     assert all("D" in each for each in cluster.valid())
 
 
@@ -564,15 +564,12 @@ def test_a_new_password_keeps_a_permission_that_was_revoked_locally(configured, 
     [
         ("SETUSER u <A", ["<A"], "B"),
         ("SETUSER u resetpass >C", ["-keys", ">D"], "CD"),
-        ("SETUSER u nopass", [">D"], "ABD"),
+        ("SETUSER u nopass", [">D"], "D"),
         ("DELUSER u", ["on >D"], "D"),
-        ("SETUSER u +@all", ["-keys", ">D"], "ABD"),
     ],
 )
 @pytest.mark.parametrize("is_transaction", [False, True])
-def test_a_shared_change_restores_no_login_and_spreads_no_local_grant(
-    configured, local, shared, valid, is_transaction
-):
+def test_a_shared_change_restores_no_login(configured, local, shared, valid, is_transaction):
     cluster = configured()
     cluster.do("ACL SETUSER u on >A >B +get")
     cluster.do(f"ACL {local}", cluster.owner())
@@ -582,7 +579,6 @@ def test_a_shared_change_restores_no_login_and_spreads_no_local_grant(
     cluster.admin(cluster.owner(), STANDALONE).pipeline(*requests)
     cluster.run(100)
     assert cluster.valid("u") == [valid] * 3
-    assert b"+@all" not in user_value(user(cluster.replica, "u"))
 
 
 @pytest.mark.parametrize(

@@ -141,22 +141,19 @@ class Habits(Recordable):
     @rule()
     @step
     def rotate_node_by_node(self):
-        # The save would overwrite an edit which a node has not loaded.
-        if all(len(each.changes) == 1 for each in self.oracles.values()):
-            cluster, password = self.cluster, self.new_value()
-            for host in cluster.hosts:
-                cluster.do(f"ACL SETUSER default resetpass >{password}", host)
-                cluster.do("ACL SAVE" if self.has_acl_file else "CONFIG REWRITE", host)
-            self.oracles["default"].command(password)
-            self.wait_until_shared()
+        password = self.new_value()
+        for host in self.cluster.hosts:
+            self.cluster.do(f"ACL SETUSER default resetpass >{password}", host)
+        self.oracles["default"].command(password)
+        for node in range(3):
+            self.save(node, saves_users=True)
 
     @rule(node=nodes, saves_users=st.booleans())
     @step
     def save(self, node, saves_users):
-        # As in Redis, that would overwrite an edit which the node has not loaded.
-        if all(len(each.allowed(node)) == 1 for each in self.oracles.values()):
-            request = "ACL SAVE" if saves_users and self.has_acl_file else "CONFIG REWRITE"
-            self.cluster.do(request, self.cluster.hosts[node])
+        request = "ACL SAVE" if saves_users and self.has_acl_file else "CONFIG REWRITE"
+        reply = self.cluster.admin(self.cluster.hosts[node]).call(*request.split())
+        assert reply == b"OK" or b"edit" in reply, reply
 
     @rule(node=st.none() | nodes)
     @step
@@ -164,7 +161,7 @@ class Habits(Recordable):
         if self.has_acl_file:
             hosts = self.cluster.hosts
             self.cluster.do("ACL LOAD", None if node is None else hosts[node])
-            for each in range(3) if node is None else [node]:
+            for each in range(3):
                 self.oracles["app"].load(each)
                 self.oracles["keys"].load(each)
 

@@ -2,9 +2,11 @@
 
 import pytest
 
+from starling.cluster.core.data.shared_content import SIZE_MAX
 from tests.cluster.node.autopilot.managed import Managed
 from tests.cluster.node.shared.cluster import codes, differences, library
 from tests.cluster.node.simulated import config_set
+from tests.cluster.node.standalone.clients import Client
 from tests.support.managed import stable_cluster
 
 pytestmark = pytest.mark.slow
@@ -54,12 +56,38 @@ def test_function_writes_on_the_standalone_port_survive_failovers(cluster):
         assert_everywhere(cluster, *expected)
 
 
-def test_a_function_write_on_a_nodes_own_port_is_drift(cluster):
+def test_a_function_write_on_a_nodes_own_port_is_shared(cluster):
     cluster.share("FUNCTION", "LOAD", library(1))
-    assert cluster.primary.call("FUNCTION", "FLUSH") == b"OK"
-    cluster.run(1000)
-    assert differences(cluster.primary) == {"lib": "local"}
+    assert cluster.direct(cluster.primary).call("FUNCTION", "FLUSH") == b"OK"
+    assert differences(cluster.primary) == {}
     cluster.fail_over()
+    assert_everywhere(cluster)
+
+
+def test_each_primary_accepts_the_same_change_once_as_in_redis():
+    cluster = Managed()
+    primaries = [host for host in cluster.hosts if host.node.core.me.owned]
+    clients = [Client(cluster, host, 7000) for host in primaries]
+
+    def on_each(*request):
+        return [each.call("FUNCTION", *request) for each in clients]
+
+    assert on_each("LOAD", library(1)) == [b"lib"] * 3
+    assert on_each("LOAD", library(1)) == [b"ERR Library 'lib' already exists"] * 3
+    payload = clients[0].call("FUNCTION", "DUMP")
+    assert on_each("LOAD", "REPLACE", library(2)) == [b"lib"] * 3
+    assert on_each("DELETE", "lib") == [b"OK"] * 3
+    assert on_each("DELETE", "lib") == [b"ERR Library not found"] * 3
+    assert on_each("RESTORE", payload) == [b"OK"] * 3
+    cluster.simulation.run_for(1000)
+    assert_everywhere(cluster, library(1))
+
+
+def test_a_change_that_the_cluster_refuses_leaves_the_shared_library(cluster):
+    cluster.share("FUNCTION", "LOAD", library(1))
+    huge = library(2) + b" " * SIZE_MAX
+    assert cluster.direct(cluster.primary).call("FUNCTION", "LOAD", "REPLACE", huge).startswith(b"UNCERTAIN")
+    cluster.run(1000)
     assert_everywhere(cluster, library(1))
 
 

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import re
 
-from starling.tools.lib.client.connection import Client, ServerError, as_dict, info, show
-from starling.tools.lib.console.output import say
+from starling.tools.lib.client.connection import Client, ServerError, as_dict, show
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.nodes.retry import is_transient
 from starling.tools.lib.settings.state import LIBRARY, read_shared
@@ -40,20 +39,22 @@ def missing(primaries: list[Client], libraries: Libraries) -> list[str]:
 
 
 def load(primaries: list[Client], libraries: Libraries, *, replace: bool) -> None:
-    """Loads each library on the primaries that do not have it yet, and updates its shared entry if any."""
-    replaced = conflicts(primaries, libraries)
+    """Loads each library on the primaries that do not have it yet. A self-managing cluster shares it."""
     for primary in primaries:
         for name in missing([primary], libraries):
             try:
-                primary.call("FUNCTION", "LOAD", *(["REPLACE"] if replace else []), libraries[name])
+                primary.call(
+                    "FUNCTION",
+                    "LOAD",
+                    *(["REPLACE"] if replace else []),
+                    libraries[name],
+                    timeout_s=_AGREEMENT_TIMEOUT_S,
+                )
             except ServerError as error:
                 if is_transient(error) or error.code != "ERR":
                     raise
                 where = show(primary.address)
                 raise AdminError(f"{where} refused the function library '{name}': {error.reply}") from error
-    if libraries:
-        unsettled = update_shared(primaries[0], libraries)
-        warn_if_shared(primaries[0], [name for name in replaced if name in unsettled])
 
 
 def update_shared(primary: Client, libraries: Libraries) -> list[str]:
@@ -80,21 +81,10 @@ def update_shared(primary: Client, libraries: Libraries) -> list[str]:
     return []
 
 
-def keep_locally(primaries: list[Client], libraries: Libraries) -> None:
-    """Changes each library twice, which a node takes as newer than the shared entry. That also removes a
-    shared deletion.
-    """
-    for primary in primaries:
-        for code in libraries.values():
-            primary.call_all([("FUNCTION", "LOAD", "REPLACE", each) for each in (code + b"\n", code)])
-
-
-def warn_if_shared(primary: Client, names: list[str]) -> None:
-    if names and "cluster_autopilot_enabled" in info(primary, "cluster"):
-        say(
-            f"warning: the user lacks `+cluster|shared`, so a failover restores any shared version of these "
-            f"function libraries: {', '.join(names)}. `starling function load --replace` updates it"
-        )
+def load_again(primary: Client, libraries: Libraries) -> None:
+    """Makes a self-managing cluster share these libraries, which needs no permission for CLUSTER SHARED."""
+    for code in libraries.values():
+        primary.call("FUNCTION", "LOAD", "REPLACE", code, timeout_s=_AGREEMENT_TIMEOUT_S)
 
 
 def _outdated(primary: Client, libraries: Libraries) -> list[str]:
