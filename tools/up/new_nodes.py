@@ -14,6 +14,7 @@ from starling.tools.lib.local.node_dir import NodeDir
 from starling.tools.lib.local.options import INPUT_FILES
 from starling.tools.lib.local.ports import LAST
 from starling.tools.lib.local.unsharded import PORT_DIRECTIVES
+from starling.tools.lib.members.access import copy_access
 from starling.tools.lib.members.form import meet_all
 from starling.tools.lib.members.joining import copy_shared_passwords
 from starling.tools.lib.nodes.topology import own_view
@@ -47,6 +48,7 @@ def join_nodes(local: LocalCluster, ports: Collection[int], report: Callable[[st
         local.wait_until_serving(node_dir)
     old_first = sorted(local.clients.values(), key=lambda client: client.address[1] in ports)
     for node_dir in new:
+        copy_access(old_first[0], local.client(node_dir), report)
         copy_shared_passwords(old_first[0], local.client(node_dir))
     meet_all({own_view(client).id: client for client in old_first}, _MEET_TIMEOUT_S, report)
 

@@ -10,7 +10,7 @@ import shlex
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 
-from starling.cluster.spec.options import DIRECTIVES
+from starling.cluster.spec.options import ACCESS_DIRECTIVES, DIRECTIVES
 from starling.tools.lib.client.connection import parse_address
 from starling.tools.lib.health.findings import Remedy
 from starling.tools.lib.settings.state import DIRECTIVE, USER, FileEntry, FileStatus, NodeSettings, is_secret
@@ -153,19 +153,26 @@ class FileDrift:
             for each in files.differences
         )
 
+    @property
+    def _is_shared(self) -> bool:
+        """Whether a command changes the entry on all nodes, which any change of access does if it can."""
+        kind, name = self.entry[:2]
+        is_access = kind == USER or (name in ACCESS_DIRECTIVES and DIRECTIVES[name].shared)
+        return bool(self.entry.shared) or (self.is_managed and is_access)
+
     def _locally(self, command: str) -> str:
         if len(self.nodes) == len(self.all_nodes) and self._is_cluster:
             return f"starling call {self._first} {command}"
         return on_each(sorted(self.nodes), command)
 
     def apply(self) -> Remedy:
-        """Puts the configured value in force. An unshared value stays so, and keeps following its files."""
+        """Puts the configured value in force."""
         entry = self.entry
         if entry.kind == USER and locks_out(entry.name, entry.configured, self.all_nodes):
             return KEEP_AN_ADMIN
         action, command = self._apply_user() if entry.kind == USER else self._apply_directive()
         action += access_warning(entry.kind, entry.name, self.all_nodes)
-        if entry.shared and not self.files_agree:
+        if self._is_shared and not self.files_agree:
             action += ". That affects all nodes, so make their files agree first"
         loss = "" if entry.kind == USER else loss_from(entry.name, entry.in_force, entry.configured)
         return Remedy(action, command, loss)
@@ -188,14 +195,14 @@ class FileDrift:
             action += (
                 "; other passwords stop working" if entry.configured else "; clients then need no password"
             )
-        if not entry.shared:
+        if not self._is_shared:
             if name == "requirepass" and not entry.edited:
                 # CONFIG SET does nothing if only ACL SETUSER has changed the passwords.
                 rules = 'resetpass ">${SECRET:?}"' if entry.configured else "nopass"
                 return action, self._locally(f"ACL SETUSER default {rules}")
             return action, self._locally(f"CONFIG SET {name} {value}")
         # `unset` returns to the value that the node has started with, and keeps the valid passwords.
-        if entry.source == "default" and not entry.edited and name != "requirepass":
+        if entry.source == "default" and not entry.edited and entry.shared and name != "requirepass":
             return action, f"starling config unset {self._first} {name}"
         return action, f"starling config set {self._first} {name} {value}"
 
@@ -203,7 +210,7 @@ class FileDrift:
         entry, name = self.entry, quoted(self.entry.name)
         if entry.configured is None:
             shared = f"starling acl deluser {self._first} {'-- ' * name.startswith('-')}{name}"
-            command = shared if entry.shared else self._locally(f"ACL DELUSER {name}")
+            command = shared if self._is_shared else self._locally(f"ACL DELUSER {name}")
             return deletion(entry.name, self.all_nodes), command
         action = "Apply the configured rules"
         if needs_no_password(entry.configured) and not needs_no_password(entry.in_force):
@@ -213,10 +220,10 @@ class FileDrift:
         if not entry.shared and is_safe and all(map(self._can_load, self.nodes.values())):
             return action, self._locally("ACL LOAD")
         keeps = passwords(entry.configured) == passwords(entry.in_force)
-        keeps &= not entry.shared or has_same_passwords(entry.name, self.all_nodes)
+        keeps &= not self._is_shared or has_same_passwords(entry.name, self.all_nodes)
         args, note = setuser_args(entry.configured, keeps_passwords=keeps)
         action += note
-        if entry.shared:
+        if self._is_shared:
             return action, f"starling acl setuser {self._first} {name} {args}"
         return action, self._locally(f"ACL SETUSER {name} {args}")
 
@@ -235,7 +242,9 @@ class FileDrift:
         action = "To keep what is in force, edit the files to match"
         if self.overrides_requirepass:
             return Remedy(f"{action}, including requirepass or its password file, which no save updates")
-        saving = f"{action}, or overwrite them, which drops all edits that are not applied"
+        if any(one.edited and not one.stored for each in files for one in each.differences):
+            return Remedy(action)  # A node refuses to overwrite an edit.
+        saving = f"{action}, or overwrite them"
         if entry.kind == USER and all(each.acl_file for each in files):
             return Remedy(saving, self._locally("ACL SAVE"))
         # CONFIG REWRITE leaves includes alone, and writes neither a shared password nor the cluster's shape.

@@ -24,6 +24,7 @@ from starling.tools.lib.client.waiting import wait_until, when_loaded
 from starling.tools.lib.console.interrupts import if_unfinished
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.health.fitness import BUILDS_INDEXES, builds_indexes
+from starling.tools.lib.members.access import copy_access
 from starling.tools.lib.members.form import bus_port_of, require_empty, resolve, wait_until_met
 from starling.tools.lib.members.joining import copy_shared_passwords
 from starling.tools.lib.members.saving import save_views
@@ -31,7 +32,7 @@ from starling.tools.lib.nodes.keyspace import database_sizes
 from starling.tools.lib.nodes.migrations import running_migrations
 from starling.tools.lib.nodes.slots import show_ranges
 from starling.tools.lib.nodes.topology import Cluster, Member, known_ids, view
-from starling.tools.lib.settings.state import read_directives
+from starling.tools.lib.settings.state import read_directives, read_files
 
 _WAIT_S = 30.0
 _BUILD_WAIT_S = 1800.0
@@ -51,6 +52,7 @@ def add_node(
         report(f"{show(address)} now has the cluster's functions")
     if _share_secret(entry, client, report):
         report(f"{show(address)} now has the cluster's secret")
+    copy_access(cluster.client(primary or cluster.members[0]), client, report)
     copy_shared_passwords(entry, client)
     node_id = client.text("CLUSTER", "MYID")
     removal = f"starling del-node {show(cluster.entry)} {node_id}"
@@ -104,6 +106,8 @@ def set_secret(node: Client, secret: str | bytes, report: Callable[[str], None])
     try:
         node.call("CONFIG", "REWRITE")
     except ServerError as error:
+        if (files := read_files(node)) and files.stores_access:
+            return
         report(
             f"[WARNING] {show(node.address)} could not save the secret ({error.reply}): before you restart "
             "it, add the value of CONFIG GET cluster-secret to its configuration"

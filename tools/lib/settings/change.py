@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Container, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing, suppress
 from functools import cached_property, partial
 from typing import Any
 
-from starling.cluster.spec.options import DIRECTIVES
+from starling.cluster.spec.options import ACCESS_DIRECTIVES, DIRECTIVES
 from starling.tools.lib.client.connection import (
     Access,
     Address,
@@ -33,6 +33,7 @@ from starling.tools.lib.settings.state import (
     NOT_STORED,
     USER,
     canonical_name,
+    read_files,
     read_settings,
     read_shared_status,
     read_unstored,
@@ -192,9 +193,11 @@ class Changes:
                     raise ServerError(client.address, _without_secrets(failure.reply))
             raise next(iter(errors.values()), AdminError("no primary is reachable"))
         self._changed.update(each.address for each in replies)
-        self._warn(f"Nodes that join later will not inherit the change: {self.unshared}")
+        lasting = {each for each in replies if _changes_access(command) and _stores_access(each)}
+        if not (lasting == replies.keys() and config(self.client, "cluster-enabled") == "yes"):
+            self._warn(f"Nodes that join later will not inherit the change: {self.unshared}")
         if not is_replicated:
-            self._save([*replies], command)
+            self._save([*replies], lasting, command)
         missed = [str(error) for client, error in errors.items() if not _has_result(client, command)]
         if missed := missed + (servers.lost_owners if is_replicated else servers.lost):
             for reason in missed:
@@ -205,13 +208,20 @@ class Changes:
             )
         return max(replies.values())
 
-    def _save(self, clients: Sequence[Client], command: Sequence[str]) -> None:
+    def _save(self, clients: Sequence[Client], lasting: Container[Client], command: Sequence[str]) -> None:
+        """The `lasting` nodes have stored the change themselves, and need their files only for a new disk."""
         if not self._saves:
             how = "add it to each node's config or ACL file" if self._saves is None else "save it (--save)"
-            self._warn(f"A restart loses the change, unless you {how}")
+            if any(each not in lasting for each in clients):
+                self._warn(f"A restart loses the change, unless you {how}")
             return
         changes_users = command[0] == "ACL" or "requirepass" in map(canonical_name, command[2::2])
         for client in clients:
+            lack = (
+                "The files are not updated"
+                if client in lasting
+                else "Not saved, so a restart loses the change"
+            )
             try:
                 if has_acl_file := changes_users and config(client, "aclfile"):
                     client.call("ACL", "SAVE")
@@ -219,11 +229,11 @@ class Changes:
                 if needs_rewrite and (
                     reason := self._obstacles[client] or save_config(client, is_forced=True)
                 ):
-                    self._warn(f"Not saved, so a restart loses the change: {show(client.address)}: {reason}")
-                    if "--rewrite-config" in reason:
+                    self._warn(f"{lack}: {show(client.address)}: {reason}")
+                    if "--rewrite-config" in reason and client not in lasting:
                         self._unsaved.add(client.address)
             except AdminError as error:
-                self._warn(f"Not saved, so a restart loses the change: {error}")
+                self._warn(f"{lack}: {error}")
 
     def check_replica_login(self) -> None:
         """Adds a warning if replicas could not connect again. With a shared state they always can."""
@@ -244,6 +254,16 @@ class Changes:
 
     def _warn(self, text: str) -> None:
         self._warnings[text] = None
+
+
+def _changes_access(command: Sequence[str]) -> bool:
+    names = map(canonical_name, command[2::2])
+    return command[0] == "ACL" or (command[0] == "CONFIG" and ACCESS_DIRECTIVES.issuperset(names))
+
+
+def _stores_access(client: Client) -> bool:
+    files = read_files(client)
+    return files is not None and bool(files.stores_access)
 
 
 def _has_result(client: Client, command: Sequence[str]) -> bool:

@@ -53,6 +53,7 @@ class FileEntry(NamedTuple):
     source: str
     edited: int
     shared: int
+    stored: int = 0
 
 
 class FileStatus(NamedTuple):
@@ -66,6 +67,7 @@ class FileStatus(NamedTuple):
     differences: tuple[FileEntry, ...]
     free_bytes: int | None = None
     """None if the node cannot measure it."""
+    stores_access: int = 0
 
     def covers(self, kind: str) -> bool:
         """Whether the node has read a file that could define entries of this kind."""
@@ -126,14 +128,23 @@ def read_directives(client: Client) -> NodeSettings:
     return found
 
 
-def _parse_files(reply: list[Any]) -> FileStatus:
-    def values(pairs: list[Any], names: tuple[str, ...]) -> list[Any]:
-        found = _fields(pairs)
-        return [found[name.replace("_", "-")] for name in names]
+def read_files(client: Client) -> FileStatus | None:
+    """Returns None for Redis, and without the permissions."""
+    with suppress(AdminError):
+        return _parse_files(client.call(*_FILES))
+    return None
 
-    *status, listed, free_bytes = values(reply, FileStatus._fields)
-    differences = tuple(FileEntry(*values(each, FileEntry._fields)) for each in listed)
-    return FileStatus._make([*status, differences, free_bytes])
+
+def _parse_files(reply: list[Any]) -> FileStatus:
+    def named(pairs: list[Any], names: tuple[str, ...]) -> dict[str, Any]:
+        found = {name.replace("-", "_"): value for name, value in _fields(pairs).items()}
+        return {name: found[name] for name in names if name in found}
+
+    status = named(reply, FileStatus._fields)
+    status["differences"] = tuple(
+        FileEntry(**named(each, FileEntry._fields)) for each in status["differences"]
+    )
+    return FileStatus(**status)
 
 
 def parse_values(kind: str, reply: list[Any]) -> dict[str, str]:

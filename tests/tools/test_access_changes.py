@@ -1,0 +1,161 @@
+"""Changes of users and passwords outlast restarts of real processes, and no save undoes an edit."""
+
+import re
+
+import pytest
+import redis
+
+from starling.tools.lib.local.node_dir import running_nodes
+from starling.tools.lib.local.ports import free_port
+from tests.cluster.node.shared.cluster import library
+from tests.support.waiting import until
+from tests.tools.up.local_nodes import QUICK, kill
+
+pytestmark = pytest.mark.slow
+
+HOST = "127.0.0.1"
+
+
+def call(port, *args, login=(None, None)):
+    with redis.Redis(HOST, port, username=login[0], password=login[1], retry=None, protocol=2) as client:
+        return client.execute_command(*args)
+
+
+def valid(port, name="default"):
+    def accepts(password):
+        try:
+            return call(port, "PING", login=(name, password))
+        except redis.AuthenticationError:
+            return False
+
+    return "".join(filter(accepts, "ABC"))
+
+
+def restart(server):
+    server.kill()
+    server.start()
+
+
+@pytest.fixture
+def up(tmp_path, starling):
+    """Starts or restarts a local cluster of three primaries, and returns its first port."""
+    port, folder = free_port(6), tmp_path / "cluster"
+
+    def run(*args):
+        is_new = not folder.exists()
+        starling(
+            "up", "--detach", "--dir", folder, *(("--port", port, "--replicas", 0, *QUICK) * is_new), *args
+        )
+        return port
+
+    run.folder = folder
+    yield run
+    for node_dir in running_nodes(folder):
+        kill(node_dir)
+
+
+def test_the_password_of_a_local_cluster_outlasts_down_and_up_and_reaches_new_nodes(up, starling):
+    port = up()
+    call(port + 1, "SET", "c", "v")
+    assert "WARNING" not in starling("config", "set", f"{HOST}:{port}", "requirepass", "A")
+    starling("down", "--dir", up.folder)
+    up()
+    with pytest.raises(redis.AuthenticationError):
+        call(port + 1, "GET", "c")
+    assert call(port + 1, "GET", "c", login=(None, "A")) == b"v"
+    up("--replicas", 1)
+    assert [valid(each) for each in range(port, port + 6)] == ["A"] * 6
+
+
+def test_a_node_that_is_added_by_hand_gets_the_users(up, starling, launch, tmp_path):
+    (users := tmp_path / "users.acl").write_text("user gone on >A +ping\nuser rotated on >A +ping\n")
+    port = up("--option", f"aclfile={users}")
+    for each in range(port, port + 3):
+        for request in ("SETUSER app on >B ~* +@all", "DELUSER gone", "SETUSER rotated resetpass >B"):
+            call(each, "ACL", *request.split())
+        call(each, "CONFIG", "SET", "requirepass", "C")
+    call(port, "SET", "b", "v", login=("app", "B"))
+    new = launch("starling", "--cluster-enabled", "yes", "--aclfile", str(users), real_defaults=True)
+    primary = call(port, "CLUSTER", "MYID", login=(None, "C")).decode()
+    output = starling("add-node", new.address, f"{HOST}:{port}", "--primary-id", primary, "-a", "C")
+    assert "user app, user gone (deleted), user rotated" in output
+    restart(new)
+    until("the sync", lambda: call(new.port, "DBSIZE", login=(None, "C")), despite=redis.RedisError)
+    starling("failover", new.address, "-a", "C")
+    assert call(new.port, "GET", "b", login=("app", "B")) == b"v"
+    assert [valid(new.port, name) for name in ("default", "gone", "rotated")] == ["C", "", "B"]
+
+
+def test_a_slot_move_does_not_replace_the_targets_library(up, starling):
+    port = up()
+    call(port, "FUNCTION", "LOAD", library(1))
+    call(port + 1, "FUNCTION", "LOAD", library(2))
+    source, target = (call(each, "CLUSTER", "MYID").decode() for each in (port, port + 1))
+    starling("reshard", f"{HOST}:{port}", "--from", source, "--to", target, "--slots", 1, "--yes")
+    assert call(port + 1, "FCALL", "f", 0) == 2
+
+
+def test_a_deleted_user_stays_deleted_on_a_standalone_node(launch):
+    server = launch("starling", config="user app on >A +ping\n", real_defaults=True)
+    assert server.run("ACL DELUSER app") == b":1\r\n"
+    restart(server)
+    assert valid(server.port, "app") == ""
+
+
+@pytest.mark.parametrize("file", ["redis.conf", "included.conf"])
+@pytest.mark.parametrize(("name", "line"), [("default", "requirepass {}"), ("app", "user app on >{} +ping")])
+def test_a_rewrite_does_not_write_a_revoked_password_back(launch, tmp_path, file, name, line):
+    (included := tmp_path / "included.conf").write_text(line.format("A"))
+    config = line.format("A") if file == "redis.conf" else f"include {included}"
+    server = launch("starling", config=config, real_defaults=True)
+    server.do("AUTH", "A")
+    (server.config if file == "redis.conf" else included).write_text(line.format("B"))
+    before = server.config.read_bytes()
+    assert b"was edited" in server.do("CONFIG", "REWRITE")
+    assert server.config.read_bytes() == before
+    restart(server)
+    assert valid(server.port, name) == "B"
+
+
+def test_a_rewrite_accepts_an_edit_that_is_in_force_and_requirepass_can_be_edited_afterwards(launch):
+    server = launch("starling", config="requirepass A\n", real_defaults=True)
+    server.config.write_text("# Rotated.\nrequirepass B\n")
+    server.run("AUTH A", "CONFIG SET requirepass B hz 20", "CONFIG REWRITE", "CONFIG REWRITE")
+    server.config.write_text(re.sub("(?m)^requirepass .*", "requirepass A", server.config.read_text()))
+    restart(server)
+    assert valid(server.port) == "A"
+
+
+def test_a_command_does_not_undo_an_edit_that_is_not_loaded_yet(launch, tmp_path):
+    (users := tmp_path / "users.acl").write_text("user app on >A +ping +flushall\n")
+    server = launch("starling", "--aclfile", str(users), real_defaults=True)
+    users.write_text("user app on >B +ping\n")
+    server.run("ACL SETUSER app >C +dbsize")
+    assert b"Run ACL LOAD" in server.do("ACL", "SAVE")
+    restart(server)
+    assert valid(server.port, "app") == "BC"
+    assert b"-@all +ping +dbsize\r\n" in server.do("ACL", "LIST")
+    server.run("ACL LOAD")
+    restart(server)
+    assert valid(server.port, "app") == "B"
+
+
+@pytest.mark.parametrize("text", ["", "\r\n", "# Generated file\n", "\ufeff"])
+def test_an_empty_acl_file_is_refused(launch, tmp_path, text):
+    (users := tmp_path / "users.acl").write_text("user default on >A +@all\n")
+    server = launch("starling", "--aclfile", str(users))
+    users.write_text(text)
+    server.run("AUTH A")
+    assert b"defines no user" in server.do("ACL", "LOAD")
+    server.kill()
+    server.start(wait=False)
+    assert server.process.wait() == 1
+    assert "defines no user" in server.log
+
+
+def test_requirepass_applies_if_the_acl_file_has_no_default_user(launch, tmp_path):
+    (users := tmp_path / "users.acl").write_text("user app on >A\n")
+    server = launch("starling", "--aclfile", str(users), "--requirepass", "B")
+    assert valid(server.port) == "B"
+    server.run("AUTH B", "ACL LOAD")
+    assert valid(server.port) == "B"
