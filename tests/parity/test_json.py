@@ -12,11 +12,14 @@ import re
 import textwrap
 from collections import Counter
 from collections.abc import Iterator
+from contextlib import suppress
+from itertools import product
 from pathlib import Path
 from zlib import crc32
 
 import pytest
 
+from starling.cluster.session.session import Kind
 from starling.cluster.spec.command import COMMANDS
 from starling.cluster.spec.errors import CommandError
 from starling.cluster.store.json.document import Document
@@ -64,11 +67,13 @@ def misread_path(document: Document | None, command: bytes, path: bytes, moves_m
     except CommandError:
         return ""
     filtered = (
-        select(document, steps[: at + 1], True, True) for at, step in enumerate(steps) if type(step) is Filter
+        select(document, steps[: at + 1], False, True)
+        for at, step in enumerate(steps)
+        if type(step) is Filter
     )
     if any(isinstance(match.key, bytes) for matches in filtered for match in matches):
         return "a filter on an object's members"
-    matches = select(document, steps, True, True)
+    matches = select(document, steps, False, True)
     if command in (b"JSON.DEL", b"JSON.FORGET"):
         places = [match.location() for match in matches]
         texts = {
@@ -98,6 +103,23 @@ def difference_by_paths(local: Local, argv: list[bytes]) -> str:
     return max(misread_path(documents.get(key), argv[0], path, moves) for key, path in pairs)
 
 
+def starts_too_early(local: Local, argv: list[bytes]) -> bool:
+    """Whether a path has an index before the start of an array, where RedisJSON finds the first element."""
+    for key, path in product(set(KEYS).intersection(argv), argv[2:]):
+        with suppress(CommandError):
+            if (document := local.server.databases[0].get(key)) and re.search(rb"[\[, ]-\d", path):
+                steps = parse_path(path).steps
+                for end in range(1, len(steps) + 1):
+                    found = [
+                        select(document, steps[:end], each, True)
+                        for each in (True, False)
+                        if steps[end - 1] != ".."
+                    ]
+                    if len({tuple(match.location() for match in each) for each in found}) > 1:
+                        return True
+    return False
+
+
 def difference_by_error(argv: list[bytes], reply: Frame) -> str:
     if argv[0] == b"JSON.STRAPPEND" and reply.text.startswith(b"WRONGTYPE") and not argv[-1].isascii():
         return "an error beyond ASCII"
@@ -119,7 +141,11 @@ def exchanges(seed: int, count: int, counts: Counter) -> Iterator[tuple[int, lis
         local.session.protocol = protocol = requests.choice((2, 3))
         before = local.call("JSON.MGET", *KEYS, ".")
         difference = difference_by_paths(local, argv)
+        # Such a write must have RedisJSON's effect if it comes from a primary. A read is not compared.
+        is_early = starts_too_early(local, argv)
+        local.session.kind = Kind.PRIMARY if is_early else Kind.NORMAL
         reply, documents = answer(local.raw, argv)
+        local.session.kind = Kind.NORMAL
         if difference := difference or difference_by_error(argv, reply):
             counts[difference] += 1
             for key, text in zip(KEYS, before, strict=True):
@@ -127,7 +153,11 @@ def exchanges(seed: int, count: int, counts: Counter) -> Iterator[tuple[int, lis
         else:
             counts[argv[0].decode(), reply.kind != b"-"] += 1
             count -= 1
-            yield protocol, argv, (reply, documents)
+            yield (
+                protocol,
+                argv,
+                None if is_early and not COMMANDS[argv[0].lower()].writes else (reply, documents),
+            )
         argv = requests.request()
 
 
@@ -141,7 +171,7 @@ def compare(oracle: Oracle, seed: int, count: int, counts: Counter) -> list[str]
     digests, before = [], b""
     for protocol, argv, ours in exchanges(seed, count, counts):
         theirs = answer(oracle.connection(protocol).raw, argv)
-        assert ours == theirs, f"seed {seed}: {argv} in RESP{protocol}, after {before}"
+        assert ours in (theirs, None), f"seed {seed}: {argv} in RESP{protocol}, after {before}"
         digests.append(digest(theirs))
         before = theirs[1]
     return digests
@@ -164,5 +194,5 @@ def test_random_requests_agree_with_the_module(tmp_path):
 def test_random_requests_agree_with_the_recorded_answers():
     counts, recorded = Counter(), RECORDING.read_text().split()
     for (_, argv, ours), theirs in zip(exchanges(0, RECORDED_REQUESTS, counts), recorded, strict=True):
-        assert digest(ours) == theirs, (argv, ours)
+        assert ours is None or digest(ours) == theirs, (argv, ours)
     assert all(counts[f"JSON.{name}", True] > 30 for name in SYNTAX)

@@ -41,6 +41,7 @@ cdef class _Parser:
     cdef bytes _text
     cdef Py_ssize_t _at
     cdef int _nesting
+    cdef bint _has_negative
     cdef str _wanted
 
     cdef read(self, Path path)

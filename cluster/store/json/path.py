@@ -37,7 +37,8 @@ class Path:
 
     If the path `may_overlap`, it can match a value twice, or together with a value inside it. It
     `is_portable` if a write to it has the same effect in every version of RedisJSON. In 2.8, that is not so
-    for filters, escapes, and names with a leading space.
+    for filters, escapes, and names with a leading space. Nor is it for a negative index in a path with
+    several matches, since it may lie before the start of one array, where RedisJSON finds the first element.
     """
 
     __slots__ = ("is_legacy", "is_portable", "may_overlap", "steps", "text")
@@ -132,9 +133,13 @@ class _Parser:
 
     def read(self, path: Path) -> None:
         self._path, self._text, self._at, self._nesting, self._wanted = path, path.text, 1, 0, ""
+        self._has_negative = False
         path.steps = self._steps()
         if self._peek() >= 0:
             raise self._error("EOI, '..'", self._at)
+        if self._has_negative:
+            for step in path.steps:
+                path.is_portable = path.is_portable and isinstance(step, (bytes, int))
 
     def _error(self, expected: str, at: int) -> InvalidPath:
         text = self._text.replace(b"\r", b" ").replace(b"\n", b" ")
@@ -231,6 +236,7 @@ class _Parser:
     def _integer(self) -> int | None:
         end = self._integer_end()
         start, self._at = self._at, end
+        self._has_negative = self._has_negative or byte_at(self._text, start) == ord("-")
         # No array is as long as 18 digits say, so more digits make no difference.
         return int(sliced(self._text, start, min(end, start + 18))) if end > start else None
 

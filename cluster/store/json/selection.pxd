@@ -45,5 +45,4 @@ cdef class _Selection:
 @cython.locals(selection=_Selection)
 cpdef list select(Document document, list steps, bint is_limited, bint locates)
 cdef bytes _pruned(bytes text, bytes name, bint locates)
-cdef object _key_in(object node, object key)
 cdef object _ordered(bytes text, str kind)

@@ -48,6 +48,9 @@ _TOO_MANY = "ERR the JSON path visits too many values for a document of this siz
 def select(document: Document, steps: list[Step], is_limited: bool, locates: bool) -> list[Match]:
     """Returns the matches of a path. If the selection `is_limited`, it raises CommandError beyond its budget.
 
+    A selection without limits repeats a write that another server has executed. Redis and earlier releases
+    take an index before the start for the first element, so it does too.
+
     Unless it `locates` the matches, as a write needs, only their nodes are right.
     """
     selection = _Selection.__new__(_Selection)
@@ -69,13 +72,6 @@ def _pruned(text: bytes, name: bytes, locates: bool) -> bytes | None:
     ):
         return text
     return replaced(b"{}", 1, 1, sliced(text, at, item_end(text, at)))
-
-
-def _key_in(node: Node, key: bytes | int) -> bytes | int:
-    """Resolves a negative index. As in Redis, one before the start means the first element."""
-    if isinstance(key, bytes) or key >= 0:
-        return key
-    return max(0, key + length(node)) if kind_of(node) == "array" else 0
 
 
 class _Selection:
@@ -135,7 +131,12 @@ class _Selection:
         return matches
 
     def _add_child(self, found: list[Match], match: Match, key: bytes | int) -> None:
-        key = _key_in(match.node, key)
+        if not isinstance(key, bytes) and key < 0:
+            key += length(match.node) if kind_of(match.node) == "array" else 0
+            if key < 0 and self._is_limited:
+                self._spend(1)
+                return
+            key = max(key, 0)
         node = child(match.node, key)
         if node is None:
             self._spend(1)

@@ -22,6 +22,9 @@ from starling.protocol.resp.types import OK
         ('{"a":{"a":1}}', "SET|k|$..a|[]", '{"a":[]}', ['SET k $["a"] []']),
         ('{"a":1}', "MSET|k|$|[]|k|$.a|2", "[]", ["SET k $ []"]),
         ("[4]", "NUMPOWBY|k|$[0]|0.5", "[2.0]", ["SET k $[0] 2.0"]),
+        ("[[1],[2,3]]", "DEL|k|$[*][-2]", "[[1],[3]]", ["DEL k $[1][0]"]),
+        ("[1,2,3]", "NUMINCRBY|k|$[-9,-1]|1", "[1,2,4]", ["NUMINCRBY k $[2] 1"]),
+        ("[1,2,3]", "DEL|k|$[-3]", "[2,3]", ["DEL k $[-3]"]),
         ("[1,2]", "ARRPOP|k|FORMAT|EXPAND|$|0", "[2]", ["ARRPOP k $ 0"]),
     ],
 )
@@ -32,6 +35,32 @@ def test_replicas_get_commands_that_every_version_applies_alike(local, before, r
     local.call(*f"JSON.{request_}".split("|"))
     assert local.call("JSON.GET", "k") == after.encode()
     assert [b" ".join(argv)[5:].decode() for argv in local.written if len(argv) > 2] == propagated
+
+
+@pytest.mark.parametrize("path", ["$[-10]", "$[-4]", "[-4]", ".[-4]", "$[-4,-5]", "$..[-4]", "$[?(@[-4])]"])
+@pytest.mark.parametrize("first", ["[1]", "1", '"a"', "true", '{"a":1}'])
+def test_an_index_before_the_start_is_like_one_after_the_end(local, path, first):
+    local.call("JSON.SET", "k", "$", text := f"[{first},2,3]".encode())
+    local.written.clear()
+    requests = (
+        "GET, TYPE, RESP, STRLEN, ARRLEN, OBJKEYS, DEL, FORGET, CLEAR, TOGGLE, SET 0, SET 0 XX, "
+        "MSET 0, MERGE 0, "
+        'NUMINCRBY 1, NUMMULTBY 2, STRAPPEND "b", ARRAPPEND 0, ARRINSERT 0 0, ARRPOP, ARRTRIM 1 1, ARRINDEX 1'
+    )
+    for name, *args in map(str.split, requests.split(", ")):
+        before, after = (
+            local.raw(f"JSON.{name}", "k", each, *args) for each in (path, path.replace("-", ""))
+        )
+        assert before.replace(b"[-", b"[").replace(b",-", b",") == after, name
+    assert (local.call("JSON.GET", "k"), local.written) == (text, [])
+
+
+@pytest.mark.no_shadow("the writes of a primary are passed on by its link")
+def test_an_index_before_the_start_is_replayed_as_it_ran(local):
+    local.session.kind = Kind.PRIMARY
+    local.call("JSON.SET", "k", "$", "[1,2,3]")
+    assert local.call("JSON.DEL", "k", "$[-10]") == 1
+    assert local.call("JSON.GET", "k") == b"[2,3]"
 
 
 def test_many_changes_are_propagated_as_the_document(local):
