@@ -4,7 +4,7 @@ from starling.cluster.search.query.conditions cimport parse_brackets, parse_tags
 from starling.cluster.search.query.options cimport QueryOptions
 from starling.cluster.search.query.tokens cimport Tokens
 from starling.cluster.search.query.tree cimport And, Or, Pattern, Tags, Term
-from starling.cluster.search.words cimport folded_words
+from starling.cluster.search.words cimport folded_words, words_of
 
 cdef dict _POWERS, _LEGACY_POWERS, _KINDS
 
@@ -22,7 +22,7 @@ cdef class _Parser:
     cdef Py_ssize_t depth, field_at, negations
     cdef tuple scope
     cdef bint is_scoped, is_explaining
-    cdef set closed, phrases
+    cdef set closed, phrases, compounds
     cdef list vectors, terms
 
     cdef object query(self)
@@ -36,5 +36,8 @@ cdef class _Parser:
     cdef object checked(self, object node)
     cdef bint is_stopword(self, bytes word) except -1
     cdef object word(self)
+    cdef object language(self)
+    cdef object plain(self, object word)
+    cdef object compound(self, object node, list pieces)
     cdef object legacy_words(self)
     cdef object term(self, object pattern, object language=*)

@@ -37,7 +37,7 @@ from starling.cluster.search.query.tree import (
     VectorRange,
 )
 from starling.cluster.search.schema import Schema
-from starling.cluster.search.words import folded_words
+from starling.cluster.search.words import folded_words, words_of
 from starling.cluster.spec.errors import CommandError
 from starling.protocol.integers import parse_integer
 
@@ -97,6 +97,7 @@ class _Parser:
         # Groups with a scope or attributes, which must not spread to the operands that follow.
         self.closed: set[Node | None] = set()
         self.phrases: set[Node] = set()
+        self.compounds: set[Node | None] = set()
         self.vectors: list[Nearest | VectorRange] = []
         self.terms: list[Term] = []
         if options.in_fields:
@@ -169,6 +170,10 @@ class _Parser:
     def joined(self, kind: type[And | Or], left: Node | None, right: Node | None) -> Node | None:
         if left is None or right is None:
             return left or right
+        if kind is And and isinstance(right, And) and right in self.compounds and right not in self.closed:
+            for child in right.children:  # A slop must count the words of `wi-fi` like any others.
+                left = self.joined(And, left, child)
+            return left
         if isinstance(left, kind) and left not in self.closed:
             left.children.append(right)
             return left
@@ -200,7 +205,7 @@ class _Parser:
             self.drop_stems(first)
             return node and (Not(node) if kind == "-" else Optional(node))
         if kind in PATTERN_KINDS:
-            return self.term(tokens.pattern())
+            return self.compound(self.term(tokens.pattern()), tokens.pieces())
         return self.fuzzy() if kind == "%" else self.phrase()
 
     def field(self) -> Node | None:
@@ -276,12 +281,29 @@ class _Parser:
         if kind == "word":
             if tokens.kind == "(" and not tokens.is_legacy and word.lower() == b"ismissing":
                 return self.missing()
-            if word == b"_" or self.is_stopword(word):
-                return None
-        language = None if self.options.is_verbatim else self.options.language or self.schema.language
-        node = self.term(Pattern(word), language)
-        if self.is_explaining and kind != "word" and not (tokens.is_legacy or isnan(number_of(word))):
+            return self.compound(self.plain(Pattern(word)), tokens.pieces())
+        pieces = tokens.pieces()
+        if pieces is not None and kind == "number":  # As in `3.5-inch`.
+            return self.compound(None, [*map(Pattern, words_of(word)), *pieces])
+        node = self.term(Pattern(word), self.language())
+        if self.is_explaining and not (tokens.is_legacy or isnan(number_of(word))):
             tokens.note(node, "number", value=True)
+        return self.compound(node, pieces)
+
+    def language(self) -> str | None:
+        return None if self.options.is_verbatim else self.options.language or self.schema.language
+
+    def plain(self, word: Pattern) -> Node | None:
+        return None if word.text == b"_" or self.is_stopword(word.text) else self.term(word, self.language())
+
+    def compound(self, node: Node | None, pieces: list[Pattern] | None) -> Node | None:
+        """The words of `wi-fi` are one operand, so that a field or a negation applies to all of them."""
+        if pieces:
+            for piece in pieces:
+                node = self.joined(
+                    And, node, self.plain(piece) if piece.kind == "exact" else self.term(piece)
+                )
+            self.compounds.add(node)
         return node
 
     def legacy_words(self) -> Node | None:
@@ -307,14 +329,15 @@ class _Parser:
         while len(self.terms) > first:
             self.terms.pop().language = None
 
-    def fuzzy(self) -> Node:
+    def fuzzy(self) -> Node | None:
         distance = 0
         while distance < FUZZY_DISTANCE_MAX and self.tokens.skip("%"):
             distance += 1
-        word = self.tokens.value()
+        word, pieces, limit = self.tokens.value(), self.tokens.pieces(), self.options.max_expansions
         for _ in range(distance):
             self.tokens.take("%")
-        return self.term(Pattern(word, "fuzzy", distance, self.options.max_expansions))
+        others = [Pattern(piece.text, "fuzzy", distance, limit) for piece in pieces or ()]
+        return self.compound(self.term(Pattern(word, "fuzzy", distance, limit)), others)
 
     def phrase(self) -> Node:
         """Stopwords have no position in a document, so a phrase must leave them out to match its own text."""

@@ -25,6 +25,7 @@ cdef class Tokens:
     cdef object take(self, str kind)
     cdef bytes name(self)
     cdef bytes value(self)
+    cdef list pieces(self)
     cdef object tag(self)
     cdef bytes _resolved(self, bytes text)
     cdef bytes _param(self, bytes text)

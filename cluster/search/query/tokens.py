@@ -29,6 +29,9 @@ _ESCAPE = re.compile(rf"\\({_ESCAPABLE})".encode())
 _KEPT_BACKSLASH = re.compile(rb"\\(?![\s!-/:-@\[\]-`{-~])")
 _PHRASE_WORD = re.compile(rf"(?:{_LETTER}|\\.)+".encode(), re.DOTALL)
 _WIDE_SPACE = re.compile(WIDE_SPACE)
+_REST_OF_WORD = re.compile(rf"(?:[.+#]*+[-~]++(?![@(])(?:{_WORD}(?:\.{_WORD})*+\*?)?)++".encode())
+"""As in `wi-fi`, `U.S.-based` and `gpt-3.5`. A field or a group always starts a term."""
+_PIECE = re.compile(rf"({_WORD})(\*?)".encode())
 _TAG_SET = r'\{(?:"(?:[^"\\]|\\.)*+"|[^\\}]|\\.)*+'
 _SPACE_OR_KEPT = re.compile(
     rb"(\\?%b)|\\.|@%b\s*+:(?:\s*+%b)?" % (WIDE_SPACE, _WORD.encode(), _TAG_SET.encode()), re.DOTALL
@@ -59,6 +62,7 @@ _TOKEN, _LEGACY_TOKEN = _token_pattern(is_legacy=False), _token_pattern(is_legac
 _PUNCTUATION = {mark.encode(): mark for mark in (*'(){}[]|:;~%-*"', "=>")}
 PATTERN_KINDS = frozenset(("prefix", "suffix", "infix", "wildcard"))
 VALUE_KINDS = frozenset(("word", "number", "param"))
+_SIGNED_KINDS = frozenset(("-", "~", "number", "prefix"))
 
 
 def unescaped(text: bytes) -> bytes:
@@ -156,6 +160,24 @@ class Tokens:
             raise self.error()
         return unescaped(self._resolved(self.take(self.kind)[0]))
 
+    def pieces(self) -> list[Pattern] | None:
+        """Call it after taking a word. If `-` or `~` continues that, it takes the rest, and returns the words
+        in it. These two are operators only at the start of a term.
+        """
+        if self.kind not in _SIGNED_KINDS:
+            return None
+        first = self._matches[self.at - 1]
+        rest = _REST_OF_WORD.match(first.string, first.end(), QUERY_BYTES_MAX)
+        if rest is None:
+            return None
+        while self.kind != "end" and self._matches[self.at].start() < rest.end():
+            self.take(self.kind)
+        found = _PIECE.findall(first.string, first.end(), rest.end())
+        return [
+            self._pattern(unescaped(word), "prefix") if star else Pattern(unescaped(word))
+            for word, star in found
+        ]
+
     def tag(self) -> Pattern:
         """Takes a run of values, which may be quoted, and joins them with single spaces."""
         words: list[bytes] = []
@@ -171,9 +193,10 @@ class Tokens:
         """Takes the words between quotes. Empty quotes stand for the empty word."""
         if self.is_legacy:
             self.take('"')
-            words = [self.value()]
-            while not self.skip('"'):
+            words: list[bytes] = []
+            while not (words and self.skip('"')):
                 words.append(self.value())
+                words += [piece.text for piece in self.pieces() or ()]
             return words
         text = self.take("quoted")[0][1:-1]
         words = [unescaped(match[0]) for match in islice(_PHRASE_WORD.finditer(text), TOKENS_MAX)]
@@ -187,8 +210,11 @@ class Tokens:
         if kind == "wildcard":
             text = match[kind][1:-1]
             return Pattern(self._resolved(text) if text.startswith(b"$") else text, kind, 0, limit)
-        text = unescaped(self._resolved(match["suffix"] or match[0][:-1]))
-        return Pattern(text, kind, 0, 0 if 0 < len(text) < self._options.min_prefix else limit)
+        return self._pattern(unescaped(self._resolved(match["suffix"] or match[0][:-1])), kind)
+
+    def _pattern(self, text: bytes, kind: str) -> Pattern:
+        is_too_short = 0 < len(text) < self._options.min_prefix
+        return Pattern(text, kind, 0, 0 if is_too_short else self._options.max_expansions)
 
     def _resolved(self, text: bytes) -> bytes:
         if text[0] not in b"$\"'":

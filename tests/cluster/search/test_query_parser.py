@@ -40,7 +40,22 @@ CASES = r"""
 1   @t:x the y                   And(t:x y)
 12  @t|u:x                       t:u:x
 12  x,y.z's _ e\-mail            And(x y z s e-mail)
-12  x-y                          And(x Not(y))
+12  wi-fi router                 And(wi fi router)
+12  z x~y w--v- u                And(z x y w v u)
+12  x -y ~z                      And(x Not(y) Optional(z))
+12  z -wi-fi                     And(z Not(And(wi fi)))
+12  @t:wi-fi                     And(t:wi t:fi)
+12  z | wi-fi                    Or(z And(wi fi))
+12  covid-19 x-5g y-inf          And(covid 19 x 5g y inf)
+12  2024-01-15                   And(2024 01 15)
+12  3.5-inch gpt-4.1             And(3 5 inch gpt 4 1)
+12  c++-like state-of-the-art    And(c like state art)
+12  *wi-fi* x-1*                 And(suffix/wi prefix/fi x prefix/1)
+12  %wi-fi%                      And(fuzzy/wi fuzzy/fi)
+12  "wi-fi 6-e"                  And(wi fi 6 e)~0!
+12  (z) wi-fi=>{$weight:2}       And(z And(wi fi)*2)
+12  x-@g:{y}-z                   And(x Not(g{y}) Not(z))
+12  x-(y)                        And(x Not(y))
 12  -info                        Not(info)
 12  x | THE -the                 x
 12  the                          Or()

@@ -153,3 +153,14 @@ def test_circles_agree_with_a_scan_even_at_the_edges_of_the_map(local):
             near = sum(distance_m(east, north, *point) <= radius_m for point in points)
             query = f"@g:[{east} {north} {radius_m} m]"
             assert local.call("FT.SEARCH", "i", query, "LIMIT", 0, 0) == [near], query
+
+
+@pytest.mark.parametrize("dialect", [1, 2, 3, 4])
+@pytest.mark.parametrize("query", ["wi-fi router", "@t:(Wi-Fi router)", '"wi-fi router"', "new wi-fi 6-e*"])
+def test_a_hyphen_inside_a_word_negates_nothing(local, dialect, query):
+    local.call("FT.CREATE", "words", "SCHEMA", "t", "TEXT")
+    local.call("HSET", "a", "t", "A new Wi-Fi router")
+    local.call("HSET", "b", "t", "A new wi-fi 6-eur adapter")
+    local.call("HSET", "c", "t", "A new wi router")
+    reply = local.call("FT.SEARCH", "words", query, "NOCONTENT", "DIALECT", dialect)
+    assert reply == [1, b"b" if "6" in query else b"a"]
