@@ -151,6 +151,23 @@ def parse_schema(name: bytes, arguments: Sequence[bytes]) -> Schema:
     return replace(schema, filter=compile_filter(expression, schema))
 
 
+def stored_arguments(arguments: Sequence[bytes]) -> list[bytes]:
+    """Takes what parse_schema() has accepted from a client, and gives its FILTER the form in filters.py."""
+    args, stored = _Arguments(arguments), [*arguments]
+    at = None
+    while not args.keyword("SCHEMA"):
+        if args.keyword("FILTER"):
+            at = -len(args)
+            args.take("FILTER")
+        else:
+            _with_option(Schema(b"", is_json=False, fields=()), args)
+    if at is not None:
+        from starling.cluster.search.filters import parenthesized
+
+        stored[at] = parenthesized(stored[at])
+    return stored
+
+
 def altered_schema(schema: Schema, arguments: Sequence[bytes], *, if_new: bool = False) -> Schema:
     """Applies what follows the name in FT.ALTER. With `if_new`, it does nothing if the first field exists."""
     args = _Arguments(arguments)

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import Any
 
+from starling.cluster.search.collecting.loading import number_text
 from starling.cluster.search.query import tree
 from starling.cluster.search.query.conditions import METERS, number_of
 from starling.cluster.search.query.options import QueryOptions
@@ -92,7 +93,7 @@ class _Writer:
 
     def _attributes(self, node: tree.Node) -> bytes:
         slop, is_in_order = self._notes.get((node, "slop"), -1), self._notes.get((node, "inorder"))
-        text = b"" if node.weight == 1 else b" $weight: %g;" % node.weight
+        text = b"" if node.weight == 1 else b" $weight: %b;" % number_text(node.weight)
         if slop != -1:
             text += b" $slop: %d;" % slop
         if slop != -1 or is_in_order:
@@ -104,7 +105,11 @@ class _Writer:
         if kind != "exact":
             yield start + _PATTERNS[kind] % (word if kind == "fuzzy" else node.pattern.text) + end
             return
-        line = start + (word or b'""') + (b"" if node.weight == 1 else b" => {$weight: %g;}" % node.weight)
+        line = (
+            start
+            + (word or b'""')
+            + (b"" if node.weight == 1 else b" => {$weight: %b;}" % number_text(node.weight))
+        )
         fields = [self._schema.by_name[name] for name in node.fields or ()]
         has_stems = not fields or any("NOSTEM" not in each.flags for each in fields)
         if not (node.language and has_stems) or (node, "number") in self._notes:
@@ -143,7 +148,7 @@ class _Writer:
         if isinstance(node, tree.Nearest):
             text = b"K=%d nearest vectors to" % node.count
         else:
-            text = b"Vectors that are within %g distance radius from" % node.radius
+            text = b"Vectors that are within %b distance radius from" % number_text(node.radius)
         text += b" `%b` in vector index associated with field @%b" % (self._notes[node, "blob"], node.name)
         for name, value in node.options.items():
             text += b", %b = %b" % (self._notes[node, name], value)

@@ -1,4 +1,9 @@
-"""Compiles the FILTER of an index, which decides which keys are its documents."""
+"""Compiles the FILTER of an index, which decides which keys are its documents.
+
+A stored FILTER has the precedence of RediSearch 2.10 and of earlier releases. So an old index keeps its
+documents, which FT.DROPINDEX DD would delete, and every replica agrees. A client's FILTER has the usual
+precedence, and is stored with the parentheses that this needs.
+"""
 
 from __future__ import annotations
 
@@ -19,8 +24,8 @@ def compile_filter(text: bytes, schema: Schema) -> Filter:
     if len(text) > FILTER_BYTES_MAX:
         raise CommandError(f"FILTER is limited to {FILTER_BYTES_MAX} bytes")
     budget = Budget(QueryMemory(lambda: 0))  # It only limits the work for one document.
-    parser = Parser(text, budget)
-    strict, lenient = _parsed(parser), _parsed(Parser(text, budget, is_lenient=True))
+    parser = Parser(text, budget, is_stored=True)
+    strict, lenient = _parsed(parser), _parsed(Parser(text, budget, is_lenient=True, is_stored=True))
     fields, is_json = schema.by_name, schema.is_json
     names = [name for name in parser.names if name in fields or not (is_json or name == b"__key")]
 
@@ -38,6 +43,15 @@ def compile_filter(text: bytes, schema: Schema) -> Filter:
         return False
 
     return Filter(text, tuple(fields[name].identifier if name in fields else name for name in names), accepts)
+
+
+def parenthesized(text: bytes) -> bytes:
+    """Returns the form in which to store a client's FILTER."""
+    _parsed(parser := Parser(text, Budget(QueryMemory(lambda: 0))))
+    stored = bytearray(text)
+    for offset, parenthesis in sorted(parser.parentheses, reverse=True):
+        stored[offset:offset] = parenthesis
+    return bytes(stored)
 
 
 def _parsed(parser: Parser) -> Expression:

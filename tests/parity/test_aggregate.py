@@ -7,13 +7,17 @@ record them again, set STARLING_MODULES_SERVER and STARLING_REWRITE=1.
 from __future__ import annotations
 
 import os
+import re
 import textwrap
 from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
 from zlib import crc32
 
 import pytest
 
+from starling.cluster.search.aggregation import pipeline
+from starling.cluster.search.aggregation.expressions import Parser
 from tests.parity.drive import COMMANDS_WANTED, FIRST_SEED
 from tests.support.aggregate_requests import AggregateRequests
 from tests.support.frames import Frame, parse_reply
@@ -26,9 +30,20 @@ RECORDED_SEEDS = range(4)
 PIPELINES_PER_SEED = 250
 
 
+@pytest.fixture(autouse=True)
+def _precedence_of_the_module(monkeypatch):
+    monkeypatch.setattr(pipeline, "Parser", partial(Parser, is_stored=True))
+
+
+def rounded(number: re.Match[bytes]) -> bytes:
+    """RediSearch shows 12 digits of a fraction."""
+    return b"%.12g" % float(number[0]) if len(number[0]) > 13 else number[0]
+
+
 def plain(frame: Frame, argv: list) -> object:
     if frame.kind != b"*":
-        return frame.kind + frame.text.replace(b"-nan", b"nan")
+        text = re.sub(rb"\d+\.\d+(?:e[-+]\d+)?", rounded, frame.text)
+        return frame.kind + text.replace(b"-nan", b"nan")
     items = [plain(each, argv) for each in frame.children]
     return sorted(items) if "TOLIST" in argv or "RANDOM_SAMPLE" in argv else items
 

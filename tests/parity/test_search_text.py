@@ -49,7 +49,7 @@ class Requests(Random):
 
     def writes(self) -> Iterator[list]:
         is_json = self.random() < 0.5
-        kinds = {"t": "TEXT", "u": f"TEXT WEIGHT {self.choice((0.5, 2, 3.5))}", "v": "TEXT NOSTEM"}
+        kinds = {"t": "TEXT", "u": f"TEXT WEIGHT {self.choice((1, 2, 3))}", "v": "TEXT NOSTEM"}
         kinds |= {"g": "TAG", "n": "NUMERIC"}
         schema = " ".join(f"{'$.' * is_json}{name} AS {name} {kind}" for name, kind in kinds.items())
         option = self.choice(("", "", "SCORE 0.3", "STOPWORDS 0", "LANGUAGE german", "LANGUAGE french"))

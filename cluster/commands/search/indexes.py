@@ -92,7 +92,11 @@ def _check_name(ctx: Context, name: bytes) -> None:
 @_building("FT.CREATE", _CREATE)
 def create(ctx: Context, name: bytes, *args: bytes) -> Reply:
     """Creates an index of the hashes or JSON documents whose keys have certain prefixes."""
-    from starling.cluster.search.definitions import parse_schema
+    return _create(ctx, name, [*args], is_stored=ctx.client.kind is Kind.PRIMARY)
+
+
+def _create(ctx: Context, name: bytes, args: list[bytes], *, is_stored: bool) -> Reply:
+    from starling.cluster.search.definitions import parse_schema, stored_arguments
 
     if ctx.db.index:
         ctx.server.shard_log.add(SEARCH_DATABASE, ctx.session.last_command, ctx.client, [])
@@ -100,6 +104,9 @@ def create(ctx: Context, name: bytes, *args: bytes) -> Reply:
     if name in ctx.server.search.indexes:
         raise CommandError("Index already exists")
     schema = parse_schema(name, args)
+    if schema.filter and not is_stored:
+        args = stored_arguments(args)
+        schema = parse_schema(name, args)
     _check_name(ctx, name)
     check_access(ctx, schema)
     ctx.server.search.create(schema, args)
@@ -109,7 +116,7 @@ def create(ctx: Context, name: bytes, *args: bytes) -> Reply:
 @_building("FT._CREATEIFNX", _CREATE)
 def create_if_new(ctx: Context, name: bytes, *args: bytes) -> Reply:
     """An internal command that creates an index unless it exists."""
-    return OK if name in ctx.server.search.indexes else create(ctx, name, *args)
+    return OK if name in ctx.server.search.indexes else _create(ctx, name, [*args], is_stored=True)
 
 
 @_building("FT.ALTER", _ALTER)

@@ -1,7 +1,6 @@
 """Compiles an expression of APPLY or FILTER to a function of a row.
 
-The precedence is that of RediSearch 2.10, where `&&` binds like `||`, and `^` like `*`. A chain of operators
-is evaluated in a loop, so only parentheses, calls and prefixes count as nesting.
+A chain of operators is evaluated in a loop, so only parentheses, calls, prefixes and powers count as nesting.
 """
 
 from __future__ import annotations
@@ -13,6 +12,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any, TypeAlias
 
+from starling.cluster.search.aggregation.decimals import in_decimal
 from starling.cluster.search.aggregation.functions import FUNCTIONS
 from starling.cluster.search.aggregation.values import (
     LongInteger,
@@ -55,7 +55,7 @@ def _arithmetic(function: Callable[[float, float], float], left: Value, right: V
     try:
         if (type(first) is LongInteger or type(second) is LongInteger) and _are_integers(first, second):
             return computed(function(int(exact_of(first)), int(exact_of(second))))
-        return function(first, second)
+        return in_decimal(function, first, second)
     except (ArithmeticError, ValueError):
         return math.nan
 
@@ -163,10 +163,18 @@ class Parser:
     """After parse(), `names` has the properties that it reads, and `tokens` estimates its work.
 
     If it `is_lenient`, an operand of `&&`, `||` or `!` that fails is false, and a `!=` that fails is true.
+
+    If it `is_stored`, it has the precedence of RediSearch 2.10, where `&&` binds like `||`, and `^` like `*`.
+    Otherwise `parentheses` has the offsets at which to add some, so that both read the text alike.
     """
 
-    def __init__(self, text: bytes, budget: Budget, *, is_lenient: bool = False) -> None:
-        self._is_lenient = is_lenient
+    def __init__(
+        self, text: bytes, budget: Budget, *, is_lenient: bool = False, is_stored: bool = False
+    ) -> None:
+        self._is_lenient, self._is_stored = is_lenient, is_stored
+        self.parentheses: list[tuple[int, bytes]] = []
+        self._token = self._previous = b""
+        self._end = self._previous_end = 0
         self.names: dict[bytes, None] = {}
         self.tokens = 0
         self._budget = budget
@@ -181,8 +189,9 @@ class Parser:
 
     def _advance(self) -> None:
         match = next(self._matches)
+        self._previous, self._previous_end, self._end = self._token, self._end, match.end()
         self._kind = match.lastgroup or ""
-        self._token: bytes = match[self._kind]
+        self._token = match[self._kind]
         self._offset = match.start(self._kind)
         self.tokens += 1
 
@@ -198,14 +207,35 @@ class Parser:
         return partial(_unless_failed, expression, otherwise) if self._is_lenient else expression
 
     def _logical(self, depth: int) -> Steps[Expression]:
-        first, rest = (yield from self._binary(_COMPARISON, depth)), []
+        first, rest = (yield from self._conjunction(depth)), []
         while (token := self._token) in (b"&&", b"||"):
             self._advance()
-            rest.append((token == b"&&", self._condition((yield from self._binary(_COMPARISON, depth)))))
+            rest.append((token == b"&&", self._condition((yield from self._conjunction(depth)))))
         return partial(_logical_chain, self._condition(first), rest) if rest else first
 
+    def _conjunction(self, depth: int) -> Steps[Expression]:
+        previous, start = self._previous, self._offset
+        first, rest = (yield from self._binary(_COMPARISON, depth)), []
+        while self._token == b"&&" and not self._is_stored:
+            self._advance()
+            rest.append((True, self._condition((yield from self._binary(_COMPARISON, depth)))))
+        if rest and previous == b"||":
+            self.parentheses += (start, b"("), (self._previous_end, b")")
+        return partial(_logical_chain, self._condition(first), rest) if rest else first
+
+    def _factor(self, depth: int) -> Steps[Expression]:
+        previous, start = self._previous, self._offset
+        base = yield from self._operand(depth)
+        if self._token != b"^" or self._is_stored:
+            return base
+        self._advance()
+        exponent = yield from self._factor(depth + 1)
+        if previous in (b"*", b"/", b"%", b"^", b"-", b"+"):
+            self.parentheses += (start, b"("), (self._previous_end, b")")
+        return partial(_chain, base, [(_OPERATORS[b"^"][1], exponent)])
+
     def _binary(self, lowest: int, depth: int) -> Steps[Expression]:
-        first, rest = (yield from self._operand(depth)), []
+        first, rest = (yield from self._factor(depth)), []
         while (found := _OPERATORS.get(self._token)) and found[0] >= lowest:
             self._advance()
             rest.append((found[1], (yield from self._binary(found[0] + 1, depth))))
@@ -238,7 +268,7 @@ class Parser:
         if token == b"!":
             inner = self._condition((yield from self._binary(_COMPARISON, depth + 1)))
             return lambda row: float(not inner(row))
-        inner, sign = (yield from self._operand(depth + 1)), float(token + b"1")
+        inner, sign = (yield from self._factor(depth + 1)), float(token + b"1")
         return lambda row: _arithmetic(operator.mul, sign, inner(row))
 
     def _symbol(self, symbol: bytes, depth: int) -> Steps[Expression]:

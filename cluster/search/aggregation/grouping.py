@@ -11,6 +11,7 @@ from typing import TypeAlias
 
 from pyroaring import BitMap
 
+from starling.cluster.search.aggregation.decimals import Total
 from starling.cluster.search.aggregation.request import Group, Load, Request
 from starling.cluster.search.bitmaps import block_of, first_by_key, united
 from starling.cluster.search.fields.numeric import NumericIndex
@@ -70,7 +71,7 @@ class Grouping:
     def rows(self, ids: BitMap) -> Steps[BitMap]:
         """Returns the ids that get a row, and fills `pieces` for those that stand for others too."""
         numbers = [each.irregular for _, each in self._reducers if each is not None]
-        numbers += [each.rounded for name, each in self._reducers if each and name in (b"MIN", b"MAX")]
+        numbers += [each.rounded for _, each in self._reducers if each is not None]
         irregular = ids & united([each.irregular for each in self._tags] + numbers)
         regular = ids - irregular if irregular else ids
         for start in range(0, len(regular), _BLOCK_IDS):
@@ -101,7 +102,8 @@ def _pieces(reducers: list[tuple[bytes, NumericIndex | None]], ids: BitMap) -> P
     pieces: dict[NumericIndex | None, dict[bytes, float | tuple[float, int]]] = {None: {b"COUNT": len(ids)}}
     for _, numbers in reducers:
         if numbers is not None and numbers not in pieces:
-            total, lowest, highest = numbers.summary(present := ids & numbers.present)
+            high, low, spacing, lowest, highest = numbers.summary(present := ids & numbers.present)
+            total = Total(high, low, spacing).value()
             pieces[numbers] = {}
             if present:
                 pieces[numbers] = {b"SUM": total, b"MIN": lowest, b"MAX": highest}

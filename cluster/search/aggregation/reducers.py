@@ -5,14 +5,16 @@ from __future__ import annotations
 import math
 from collections.abc import Iterable
 from heapq import heappop, heappush
-from operator import itemgetter
+from operator import itemgetter, truediv
 from random import Random
 from typing import Any, Generic, TypeAlias, TypeVar
 
+from starling.cluster.search.aggregation.decimals import Spread, Total, in_decimal
 from starling.cluster.search.aggregation.ordering import sort_key
 from starling.cluster.search.aggregation.request import Reduce, unsigned
 from starling.cluster.search.aggregation.values import (
     RANK,
+    LongInteger,
     Row,
     Value,
     computed,
@@ -27,11 +29,10 @@ from starling.cluster.search.steps import Steps, sorted_in_steps
 from starling.cluster.spec.errors import CommandError
 
 _S = TypeVar("_S")
-_Moments: TypeAlias = tuple[float, float, float]
-"""A count, a mean and a sum of squared deviations."""
 
 MAX_SAMPLE = 1000
 _DRAW_BYTES = 128
+_TOTAL_BYTES, _SPREAD_BYTES = 128, 256
 
 
 class Reducer(Generic[_S]):
@@ -80,13 +81,26 @@ class Reducer(Generic[_S]):
 AnyReducer: TypeAlias = Reducer[Any]
 
 
-class _Sum(Reducer[float]):
+class _Sum(Reducer[Total]):
+    def _add_number(self, state: Total | None, number: float) -> Total:
+        if state is None:
+            self._budget.hold(_TOTAL_BYTES)
+            state = Total()
+        state.add(number)
+        return state
+
+    def pieces(self, state: Total) -> Iterable[Any]:
+        return (state.value(),)
+
+    def _result(self, state: Total) -> float:
+        return state.value()
+
+
+class _Count(Reducer[float]):
+    arguments = range(1)
+
     def _add_number(self, state: float | None, number: float) -> float:
         return (state or 0.0) + number
-
-
-class _Count(_Sum):
-    arguments = range(1)
 
     def add(self, state: float | None, _row: Row) -> float:
         return (state or 0.0) + 1
@@ -106,35 +120,49 @@ class _Max(Reducer[float]):
         return state if state is not None and state > number else number
 
 
-class _Average(Reducer[tuple[float, float]]):
+class _Average(Reducer[tuple[Total, float]]):
     empty = math.nan
 
-    def _add_number(self, state: tuple[float, float] | None, number: float) -> tuple[float, float]:
-        return (state[0] + number, state[1] + 1) if state else (number, 1)
+    def _add_number(self, state: tuple[Total, float] | None, number: float) -> tuple[Total, float]:
+        return self.merge(state, (number, 1))
 
-    def merge(self, state: tuple[float, float] | None, piece: Any) -> tuple[float, float]:
-        total, count = state or (0.0, 0)
-        return total + piece[0], count + piece[1]
+    def pieces(self, state: tuple[Total, float]) -> Iterable[Any]:
+        return ((state[0].value(), state[1]),)
 
-    def _result(self, state: tuple[float, float]) -> float:
-        return state[0] / state[1]
+    def merge(self, state: tuple[Total, float] | None, piece: Any) -> tuple[Total, float]:
+        if state is None:
+            self._budget.hold(_TOTAL_BYTES)
+            state = Total(), 0
+        state[0].add(piece[0])
+        return state[0], state[1] + piece[1]
+
+    def _result(self, state: tuple[Total, float]) -> float:
+        total, count = state[0].value(), int(state[1])
+        if type(total) is LongInteger and not total.exact % count:
+            return computed(total.exact // count)
+        return in_decimal(truediv, total, float(count))
 
 
-class _Deviation(Reducer[_Moments]):
-    """The sample standard deviation, by Welford's method."""
+class _Deviation(Reducer[Spread]):
+    def _add_number(self, state: Spread | None, number: float) -> Spread:
+        state = state or self._new_state()
+        state.add(number)
+        return state
 
-    def _add_number(self, state: _Moments | None, number: float) -> _Moments:
-        count, mean, squares = state or (0, 0.0, 0.0)
-        new_mean = mean + (number - mean) / (count + 1)
-        return count + 1, new_mean, squares + (number - mean) * (number - new_mean)
+    def _new_state(self) -> Spread:
+        self._budget.hold(_SPREAD_BYTES)
+        return Spread()
 
-    def merge(self, state: _Moments | None, piece: Any) -> _Moments:
-        count, mean, squares = state or (0, 0.0, 0.0)
-        share, gap = piece[0] / (count + piece[0]), piece[1] - mean
-        return count + piece[0], mean + gap * share, squares + piece[2] + count * share * gap * gap
+    def pieces(self, state: Spread) -> Iterable[Any]:
+        return (state.piece(),)
 
-    def _result(self, state: _Moments) -> float:
-        return math.sqrt(abs(state[2]) / (state[0] - 1)) if state[0] > 1 else 0.0
+    def merge(self, state: Spread | None, piece: Any) -> Spread:
+        state = state or self._new_state()
+        state.merge(piece)
+        return state
+
+    def _result(self, state: Spread) -> float:
+        return state.deviation()
 
 
 class _Quantile(Reducer[list[float]]):

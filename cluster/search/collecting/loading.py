@@ -20,8 +20,8 @@ ALL_MATCHES_DIALECT: Final = 3
 
 
 def number_text(number: float) -> bytes:
-    """Formats a computed number: a 64-bit integer in full, and any other with 12 digits."""
-    return b"%d" % number if number % 1 == 0 and abs(number) < 2.0**63 else b"%.12g" % number
+    """Formats a computed number: a 64-bit integer in full, and any other as its shortest decimal."""
+    return b"%d" % number if number % 1 == 0 and abs(number) < 2.0**63 else b"%r" % float(number)
 
 
 def loader(snapshot: Snapshot, name: bytes, dialect: int, null: bytes | None = None) -> Loader:

@@ -20,6 +20,10 @@ from starling.protocol.doubles import parse_decimal
 
 READ_NUMBER_BYTES_MAX = 400
 """An aggregation takes a longer string for no number."""
+_ALL_INTEGERS = 2.0**52
+"""From here on, a double has no fraction, so adding this rounds a smaller one to an integer."""
+_OVER_HALF_AN_ULP = 2.0**-53 + 2.0**-105
+"""Adding this share to a double gives the next one."""
 
 
 class NumericIndex(FieldIndex):
@@ -68,8 +72,8 @@ class NumericIndex(FieldIndex):
     def first(self, id_: int) -> float | None:
         return self.firsts[id_] if id_ in self.present else None
 
-    def summary(self, ids: BitMap) -> tuple[float, float, float]:
-        """Returns the sum, minimum and maximum for some of the ids that are present."""
+    def summary(self, ids: BitMap) -> tuple[float, float, float, float, float]:
+        """Returns the arguments of a Total, the minimum and the maximum, for ids that are not `rounded`."""
         return _summary(self.firsts, ids.to_array())
 
     def match(self, node: Range) -> Steps[BitMap]:
@@ -109,9 +113,15 @@ class NumericIndex(FieldIndex):
         return self._order.memory_bytes() + len(self.firsts) * self.firsts.itemsize
 
 
-def _summary(numbers: Sequence[float], ids: Sequence[int]) -> tuple[float, float, float]:
-    total, lowest, highest = 0.0, inf, -inf
+def _summary(numbers: Sequence[float], ids: Sequence[int]) -> tuple[float, float, float, float, float]:
+    """It computes what Total.add() does, without a call for each number."""
+    high, low, spacing, lowest, highest = 0.0, 0.0, 0.0, inf, -inf
     for at in range(len(ids)):
         number = numbers[ids[at]]
-        total, lowest, highest = total + number, min(lowest, number), max(highest, number)
-    return total, lowest, highest
+        before, size = high, abs(number)
+        high, lowest, highest = before + number, min(lowest, number), max(highest, number)
+        added = high - before
+        low += (before - (high - added)) + (number - added)
+        if size < _ALL_INTEGERS and size + _ALL_INTEGERS - _ALL_INTEGERS != size:
+            spacing += size + size * _OVER_HALF_AN_ULP - size
+    return high, low, spacing, lowest, highest

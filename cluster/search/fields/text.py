@@ -22,7 +22,7 @@ from starling.cluster.search.text.vocabulary import stem_of
 from starling.cluster.search.words import folded_words
 from starling.cluster.store.json.scalars import unquoted
 
-_MAX_WEIGHT = 1 << 24
+_MAX_WEIGHT = 2.0**24
 _WATCHED_BYTES = 200
 
 Variant: TypeAlias = tuple[tuple[bytes, ...], bool]
@@ -35,8 +35,7 @@ class TextField(FieldIndex):
     def __init__(self, corpus: Corpus, field: Field, *, is_first: bool) -> None:
         self._corpus, self._is_first = corpus, is_first
         self.terms = Terms()
-        # As in Redis, a word counts a whole number of times, and at least once.
-        weight = int(min(field.weight, _MAX_WEIGHT)) if field.weight > 1 else 1
+        weight = min(max(field.weight, 0.0), _MAX_WEIGHT)
         self.is_stemmed = "NOSTEM" not in field.flags
         self._number = corpus.add_field(Section(field.name, weight, self.is_stemmed), self.terms)
         self._keeps_empty = "INDEXEMPTY" in field.flags

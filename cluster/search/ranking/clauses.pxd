@@ -30,4 +30,4 @@ cdef class ClauseBuilder:
     cdef _weigh(self, Clause clause, Clause whole, postings, name)
 
 
-cdef _close_group(Clause clause, node)
+cdef _close_group(Clause clause, node, bint reads_positions)

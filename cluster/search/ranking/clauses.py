@@ -26,7 +26,7 @@ class Clause(Part):
         self.weight = weight
         self.count = 0
         """The live documents that have the word or tag. For other clauses, it is an estimate."""
-        self.frequencies: list[tuple[BitMap, int]] = []
+        self.frequencies: list[tuple[BitMap, float]] = []
         """Those of a word, as from Terms.frequencies()."""
         self.words: list[Clause] = []
         """Those of a pattern, in order. As in Redis, only the first that a document has counts."""
@@ -48,7 +48,7 @@ class ClauseBuilder:
         elif type(node) is And or type(node) is Or:
             for child in node.children:
                 clause.children.append((yield from self.build(child, type(node) is And)))
-            _close_group(clause, node)
+            _close_group(clause, node, self._scorer.reads_positions)
         else:
             clause.needed, clause.count = 0, self._scorer.documents
             if type(node) is Optional:
@@ -124,10 +124,10 @@ class ClauseBuilder:
         whole.count += clause.count
 
 
-def _close_group(clause: Clause, node: And | Or) -> None:
+def _close_group(clause: Clause, node: And | Or, reads_positions: bool) -> None:
     counts = list(map(attrgetter("count"), clause.children))
     clause.count = sum(counts)
     if type(node) is And:
         clause.needed, clause.count = len(counts), min(counts, default=0)
-        if not node.is_in_order:
+        if reads_positions and not node.is_in_order:
             clause.children.sort(key=attrgetter("count"))  # Redis measures distances in this order.

@@ -17,7 +17,7 @@ cdef class Corpus:
     cdef long long _sequence_bytes
     cdef double _counted_length
 
-    @cython.locals(section=Section, terms=Terms, before=bytes, added=Py_ssize_t, count=Py_ssize_t, length=cython.longlong)
+    @cython.locals(section=Section, terms=Terms, before=bytes, added=Py_ssize_t, count=Py_ssize_t, length=double)
     cpdef add(self, object field, object id_, list strings, bint keeps_empty)
     @cython.locals(numbers=dict, count=Py_ssize_t)
     cdef Py_ssize_t _add_words(self, list words, bytearray sequence, dict counts) except -1

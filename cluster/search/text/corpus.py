@@ -122,13 +122,13 @@ class Corpus:
                 found += [postings.get(word) for word in words if word in postings.by_word]
         return united(found)
 
-    def frequencies(self, words: tuple[bytes, ...], is_stem: bool) -> list[tuple[BitMap, int]]:
+    def frequencies(self, words: tuple[bytes, ...], is_stem: bool) -> list[tuple[BitMap, float]]:
         """Like Terms.frequencies(), for all of the words in all fields."""
         found = []
         for number, section in self._sections.items():
             terms = self._terms[number]
             for word in words if section.is_stemmed or not is_stem else ():
-                if word in terms.postings.by_word:
+                if section.weight and word in terms.postings.by_word:
                     found += terms.frequencies(word, section.stem_weight if is_stem else section.weight)
         return found
 

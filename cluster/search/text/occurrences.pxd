@@ -13,7 +13,7 @@ cdef Section _NO_SECTION
 @cython.no_gc
 cdef class Section:
     cdef object name
-    cdef long long weight, stem_weight
+    cdef double weight, stem_weight
     cdef bint is_stemmed
 
 

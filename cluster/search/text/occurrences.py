@@ -34,10 +34,10 @@ _MAX_POSITIONS = 2_000_000
 class Section:
     """A TEXT field, as a sequence's reader needs it."""
 
-    def __init__(self, name: bytes, weight: int, is_stemmed: bool) -> None:
+    def __init__(self, name: bytes, weight: float, is_stemmed: bool) -> None:
         self.name = name
         self.weight = weight
-        self.stem_weight = max(weight // 5, 1)
+        self.stem_weight = min(weight, max(weight // 5, 1))
         self.is_stemmed = is_stemmed
 
 
@@ -198,10 +198,10 @@ class Reader:
             self._top_frequencies[id_] = self._count_words(id_)
         return self._top_frequencies[id_]
 
-    def _count_words(self, id_: int) -> int:
+    def _count_words(self, id_: int) -> float:
         sequence, section, stems = self._sequences[id_], _NO_SECTION, self._stems
         data, end = sequence, 0
-        counts: dict[object, int] = {}
+        counts: dict[object, float] = {}
         self.work += 2 * len(sequence)
         while end < len(sequence):
             at, end = end, _end_of(data, end)

@@ -14,4 +14,4 @@ cdef class Terms:
     @cython.locals(known=Py_ssize_t, postings=Postings)
     cpdef add(self, object word, object id_, long long count)
     @cython.locals(postings=Postings)
-    cpdef list frequencies(self, object word, long long weight)
+    cpdef list frequencies(self, object word, double weight)

@@ -44,7 +44,7 @@ class Terms:
                 postings.add(word, id_)
             count >>= 1
 
-    def frequencies(self, word: bytes, weight: int) -> list[tuple[BitMap, int]]:
+    def frequencies(self, word: bytes, weight: float) -> list[tuple[BitMap, float]]:
         """Returns sets of ids. A document's frequency is the sum of the amounts of those that have it."""
         found = [(self.postings.get(word), weight)]
         for postings in self._repeats:

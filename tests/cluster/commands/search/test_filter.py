@@ -1,8 +1,12 @@
 """Tests for the index option FILTER, where tests/parity/test_search_tooling.py does not cover it."""
 
+import re
+
 import pytest
 
 from starling.cluster.commands.search import deletion
+from starling.protocol.search_definitions import Definitions
+from starling.tools.lib.bulk.indexes.definitions import create
 from tests.cluster.node.simulated import standalone
 
 
@@ -67,3 +71,34 @@ def test_the_filter_holds_after_ft_alter_and_keeps_its_names(local):
     assert found(local) == [b"a"]
     run(local, "FT.ALTER i SCHEMA ADD m AS n NUMERIC", "HSET c n 1 m 5", "HSET d n 2 m 1")
     assert found(local) == found(local, "@n:[5 5]") == [b"a", b"c"]
+
+
+@pytest.mark.parametrize(
+    ("text", "stored"),
+    [
+        ("@a||@b&&@c", "@a||(@b&&@c)"),
+        ("@b&&@c||@a&&!@b&&2*3^2==18", "@b&&@c||(@a&&!@b&&2*(3^2)==18)"),
+        ("-2^2^1<0||(@b&&@c)", "-(2^(2^1))<0||(@b&&@c)"),
+    ],
+)
+def test_a_filter_has_the_usual_precedence_on_every_replica(local, text, stored):
+    run(local, "HSET a a 1 b 0 c 0")
+    text, stored = (re.sub(r"@\w", r"\g<0>==1", each) for each in (text, stored))
+    run(local, f"FT.CREATE i FILTER {text} SCHEMA t TAG")
+    assert found(local) == [b"a"]
+    propagated = local.written[-1]
+    assert propagated[3] == stored.encode()
+    for command in ("FT.CREATE", "FT._CREATEIFNX"):
+        run(local, "FT.DROPINDEX i")
+        local.call(command, *propagated[1:])
+        assert (found(local), local.written[-1]) == ([b"a"], propagated)
+
+
+def test_a_stored_filter_keeps_its_documents(local):
+    request = b"FT.CREATE i FILTER @a==1||@b==1&&@c==1 SCHEMA t TAG".split()
+    run(local, "HSET a a 1 b 0 c 0", "HSET b a 1 b 0 c 1")
+    local.server.search.adopt(Definitions([request]))
+    assert found(local) == [b"b"]
+    run(local, "FT.DROPINDEX i")
+    create(local, [request], skips=False)  # As `starling restore` does.
+    assert run(local, "FT.DROPINDEX i DD", "KEYS *") == [b"a"]

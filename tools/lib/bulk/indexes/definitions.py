@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Container, Iterable
+from contextlib import suppress
 from itertools import pairwise
 from secrets import token_hex
 
-from starling.cluster.search.definitions import parse_schema
+from starling.cluster.search.definitions import parse_schema, stored_arguments
 from starling.cluster.spec.errors import CommandError
 from starling.protocol.rdb.errors import quote_key
 from starling.protocol.search_definitions import Definitions
@@ -140,12 +141,20 @@ class _Trial:
         return self._refusals[name]
 
 
+def _with_same_meaning(request: list[bytes]) -> list[bytes]:
+    """FT.CREATE would read a stored FILTER with another precedence."""
+    with suppress(CommandError):
+        if request[0] == b"FT.CREATE" and stored_arguments(request[2:]) != request[2:]:
+            return [b"FT._CREATEIFNX", *request[1:]]
+    return request
+
+
 def create(primary: Client, definitions: Requests, *, skips: bool) -> int:
     """Returns the number of indexes that it has created. It keeps an index or alias of the same name."""
     count = 0
     for request in definitions:
         try:
-            primary.call(*request)
+            primary.call(*_with_same_meaning(request))
             count += request[0] == b"FT.CREATE"
         except ServerError as error:
             if is_transient(error):

@@ -4,13 +4,15 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from typing import Any
 
-from starling.cluster.search.definitions import FIELD_OPTIONS
+from starling.cluster.search.definitions import FIELD_OPTIONS, stored_arguments
+from starling.cluster.spec.errors import CommandError
 from starling.protocol.rdb.errors import quote_key
 from starling.tools.lib.bulk.indexes.definitions import Requests, is_unknown_index
 from starling.tools.lib.bulk.indexes.strings import IndexStrings
-from starling.tools.lib.client.connection import Arg, Client, ServerError, as_dict, show
+from starling.tools.lib.client.connection import Arg, Client, ServerError, as_dict, info, show
 from starling.tools.lib.console.output import say
 from starling.tools.lib.nodes.retry import is_transient
 
@@ -104,14 +106,23 @@ class RedisIndexes:
                 self.gaps[-1] += f". {_GRANT}"
         return [None if isinstance(each, ServerError) else each for each in replies]
 
-    def _requests(self, index: bytes, info: list[Any]) -> Requests:
-        requests = create_requests(info, self._phonetic_fields(index, as_dict(info)[b"attributes"]))
+    def _requests(self, index: bytes, reply: list[Any]) -> Requests:
+        requests = create_requests(reply, self._phonetic_fields(index, as_dict(reply)[b"attributes"]))
+        with suppress(
+            CommandError
+        ):  # From Redis 8 on, a FILTER has the usual precedence, as a client's does.
+            stored = stored_arguments(requests[0][2:])
+            if stored != requests[0][2:] and self._major_version() >= 8:
+                requests[0][2:] = stored
         groups: dict[bytes, list[bytes]] = {}
         for term, ids in as_dict(self._optional("synonyms", b"FT.SYNDUMP", index) or []).items():
             for group in ids:
                 groups.setdefault(group, []).append(term)
         requests += [[b"FT.SYNUPDATE", index, group, *terms] for group, terms in groups.items()]
         return [[*map(self._original, request)] for request in requests]
+
+    def _major_version(self) -> int:
+        return int(info(self._client, "server")["redis_version"].partition(".")[0])
 
     def _phonetic_fields(self, index: bytes, attributes: list[list[Any]]) -> set[bytes]:
         """FT.INFO hides PHONETIC, but a phonetic query fails on a field that lacks it."""
