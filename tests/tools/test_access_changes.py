@@ -80,7 +80,8 @@ def test_a_node_that_is_added_by_hand_gets_the_users(up, starling, launch, tmp_p
     output = starling("add-node", new.address, f"{HOST}:{port}", "--primary-id", primary, "-a", "C")
     assert "user app, user gone (deleted), user rotated" in output
     restart(new)
-    until("the sync", lambda: call(new.port, "DBSIZE", login=(None, "C")), despite=redis.RedisError)
+    new.run("AUTH C")
+    new.wait_for("replication", "master_link_status", "up")
     starling("failover", new.address, "-a", "C")
     assert call(new.port, "GET", "b", login=("app", "B")) == b"v"
     assert [valid(new.port, name) for name in ("default", "gone", "rotated")] == ["C", "", "B"]

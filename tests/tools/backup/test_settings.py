@@ -41,9 +41,10 @@ def test_other_servers_raise_no_false_alarm(server, kind):
 def test_a_cluster_that_is_managed_by_hand_is_changed_node_by_node(nodes, starling, tmp_path):
     where, file = at(nodes.nodes[0].port), tmp_path / "library.lua"
     file.write_text(LIBRARY)
-    assert "on 6 nodes" in starling("config", "set", where, "maxmemory", "4gb")
-    output = starling("acl", "setuser", where, "app", *RULES[0].split())
-    assert "will not inherit" in output and "save it (--save)" in output
+    output = starling("config", "set", where, "maxmemory", "4gb")
+    assert "on 6 nodes" in output and "will not inherit" in output and "save it (--save)" in output
+    is_starling = "starling_version" in nodes.nodes[0].admin.text("INFO", "server")
+    assert ("WARNING" in starling("acl", "setuser", where, "app", *RULES[0].split())) != is_starling
     assert "greetings on 3 nodes" in starling("function", "load", where, file)
     assert starling("config", "get", where, "maxmemory") == "maxmemory 4294967296\n"
     assert "user app on <secret 1> ~app:* +@all -@dangerous\n" in starling("acl", "list", where)
@@ -55,7 +56,7 @@ def test_a_cluster_that_is_managed_by_hand_is_changed_node_by_node(nodes, starli
 
 def test_a_plain_server_and_its_replica_are_changed_and_saved(server, starling, tmp_path):
     users = tmp_path / "users.acl"
-    users.touch()
+    users.write_text("user default on nopass ~* &* +@all")
     primary = server("--aclfile", str(users))
     replica = server("--replicaof", "127.0.0.1", str(primary.port))
     until("the replica", lambda: field(primary, "replication", "slave0"))
