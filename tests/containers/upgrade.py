@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from tests.containers.base_images import PYTHON
 from tests.containers.client import KEYS
 from tests.containers.project import Project, free_port_prefix
 from tests.support import releases
@@ -15,8 +14,7 @@ def unpack_latest(folder):
     # Compiling it would take minutes, and the stand-in base image holds the build of the present sources.
     dockerfile = folder / "Dockerfile"
     uncompiled = "RUN rm -rf starling/compiled && STARLING_HOT_PATH=interpreted pip wheel"
-    text = dockerfile.read_text().replace("python:3.12", f"python:{PYTHON}")
-    dockerfile.write_text(text.replace("RUN pip wheel", uncompiled))
+    dockerfile.write_text(dockerfile.read_text().replace("RUN pip wheel", uncompiled))
     return folder
 
 

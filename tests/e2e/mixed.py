@@ -27,6 +27,16 @@ class MixedCluster(RunningCluster):
         super().__init__(folder, command=self._old_command, **OPTIONS | options)
         self.upgraded = set()
 
+    def _with_password(self, options):
+        password = self.local.layout.options.get("requirepass")
+        return options | ({"password": password} if password else {})
+
+    def redis(self, **options):
+        return super().redis(**self._with_password(options))
+
+    def redis_to(self, port, **options):
+        return super().redis_to(port, **self._with_password(options))
+
     def replace(self, port, *, upgrade):
         """Restarts a node on the current release, or on the old one if `upgrade` is false. A primary fails
         over to its replica as it shuts down.
@@ -36,6 +46,18 @@ class MixedCluster(RunningCluster):
         self.upgraded = self.upgraded | {port} if upgrade else self.upgraded - {port}
         self.restart(port)
         self.wait_until_ok()
+
+    def replace_by_the_guide(self, port, *, upgrade=True):
+        """Takes steps 2 to 4 of "Upgrade all nodes" in docs/procedures/restart.md."""
+        node, wait = f"{HOST}:{port}", ("--wait", "--timeout", "600")
+        self.starling("status", node, "--can-stop", node, *wait)
+        self.replace(port, upgrade=upgrade)
+        if "cluster-seeds" in self.local.layout.options:
+            self.starling("status", node, *wait)
+
+    def remaining(self):
+        """Returns the ports of the nodes that are not upgraded, with the primaries last."""
+        return sorted({*self.ports} - self.upgraded, key=lambda port: bool(self.myself(port).slots))
 
     def restart(self, *ports):
         for port in ports:
@@ -75,17 +97,6 @@ class MixedCluster(RunningCluster):
 
 class MixedSeededCluster(MixedCluster, StandalonePortCluster):
     """A self-managing cluster that nodes of the latest release found."""
-
-    def replace_by_the_guide(self, port, *, upgrade=True):
-        """Takes steps 2 to 4 of "Upgrade all nodes" in docs/procedures/restart.md."""
-        node, wait = f"{HOST}:{port}", ("--wait", "--timeout", "600")
-        self.starling("status", node, "--can-stop", node, *wait)
-        self.replace(port, upgrade=upgrade)
-        self.starling("status", node, *wait)
-
-    def remaining(self):
-        """Returns the ports of the nodes that are not upgraded, with the primaries last."""
-        return sorted({*self.ports} - self.upgraded, key=lambda port: bool(self.myself(port).slots))
 
     def share(self, *pairs):
         assert "whole cluster" in self.starling("config set", self.address, *pairs)

@@ -18,8 +18,6 @@ from tests.support.waiting import until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(300)]
 
-SECRET = "a-secret-of-16-characters"
-"""Release 1.4 cannot use a bus that was closed without one."""
 AOF = ("--appendonly", "yes", "--appendfsync", "no")
 OK = b"+OK\r\n"
 WRITES = 1000
@@ -99,7 +97,6 @@ def test_the_latest_release_resumes_from_the_runs_of_crashed_nodes(tmp_path, ack
         "cluster-write-acks": acks,
         "appendonly": "yes",
         "appendfsync": fsync,
-        "cluster-secret": SECRET,
     }
     with UnshardedCluster(tmp_path, **options) as cluster:
         primary, (stopped, other) = cluster.wait_for_roles()
@@ -123,7 +120,7 @@ def test_the_latest_release_resumes_from_the_runs_of_crashed_nodes(tmp_path, ack
 
 
 def test_a_replica_returns_to_the_latest_release_with_a_partial_resync(launch):
-    primary, replica = shard(launch, 1, "--cluster-secret", SECRET)
+    primary, replica = shard(launch, 1)
     primary.run(*["INCR n", "WAIT 1 0"] * 40)
     until("the replica's run", lambda: is_in_run(replica.folder))
     replica.kill()

@@ -15,7 +15,9 @@ import pytest
 from redis.commands.search.query import Query
 from redis.exceptions import RedisClusterException, RedisError
 
-from starling.tools.lib.client.connection import info
+from starling.cluster.spec.version import STARLING_VERSION
+from starling.tools.lib.client.connection import Access, Client, info
+from starling.tools.lib.local.cluster import HOST
 from tests.e2e.load import Appender, BackgroundClients
 from tests.e2e.mixed import MixedCluster, MixedSeededCluster, MixedUnshardedCluster
 from tests.e2e.mixed_features import Features
@@ -74,37 +76,101 @@ def test_a_rolling_upgrade_causes_no_error_and_loses_no_write(cluster):
         cluster.check_bus(port)
 
 
-@pytest.mark.parametrize("cluster", [{"requirepass": "pw", "masterauth": "pw"}], indirect=True)
-def test_a_cluster_with_only_a_password_closes_its_bus_after_the_last_upgrade(cluster, monkeypatch):
-    monkeypatch.setenv("REDISCLI_AUTH", "pw")
-    cluster.redis, cluster.redis_to = (
-        partial(each, password="pw") for each in (cluster.redis, cluster.redis_to)
+KINDS = {
+    "unsharded": MixedUnshardedCluster,
+    "sharded": partial(MixedSeededCluster, nodes=6),
+    "by-hand": MixedCluster,
+}
+PASSWORD = {"requirepass": "pw"}
+PROTECTIONS = {
+    "password": PASSWORD,
+    "tls-and-password": PASSWORD | {"tls": True},
+    "secret": {"cluster-secret": "a-secret-of-16-characters"},
+    "tls": {"tls": True},
+}
+
+
+def logs_in(cluster, port, password):
+    with closing(Client((HOST, port), Access((), cluster.local.access.tls))) as client:
+        return client.pipeline([("AUTH", "app", password)]) == [b"OK"]
+
+
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize("protection", PROTECTIONS)
+@pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.ci_cases(2)
+def test_a_protected_cluster_upgrades_node_by_node_under_load(tmp_path, monkeypatch, kind, protection):
+    """The nodes have the default durability. A user's password changes while both releases run."""
+    options = {"tls": False, "real_defaults": True} | PROTECTIONS[protection]
+    if "requirepass" in options:
+        monkeypatch.setenv("REDISCLI_AUTH", options["requirepass"])
+    cluster = KINDS[kind](tmp_path / "cluster", **options)
+    with cluster:
+        if kind != "by-hand":
+            cluster.wait_for_status("a stable cluster", lambda status: status.is_stable)
+        cluster.wait_until_ok(60)
+        cluster.starling("acl setuser", cluster.address, "app", "on", ">retired", "+ping")
+        first, *others = cluster.remaining()
+        with Appender(cluster, 0.02) as writer:
+            writer.wait_for_writes(10)
+            cluster.replace_by_the_guide(first)
+            change = "ACL", "SETUSER", "app", "on", "resetpass", ">current", "+ping"
+            cluster.client(first).call(*change)
+            if kind != "by-hand":
+                until("the change", lambda: all(logs_in(cluster, port, "current") for port in others))
+            for port in others:
+                cluster.replace_by_the_guide(port)
+                writer.wait_for_writes(10)
+                if kind == "by-hand":
+                    cluster.client(port).call(*change)
+            cluster.replace_by_the_guide(first)  # It now reads what this release has stored.
+        assert (writer.errors, writer.lost()) == ([], [])
+        for port in cluster.ports:
+            cluster.check_bus(port)
+            assert info(cluster.client(port), "server")["starling_version"] == STARLING_VERSION
+            assert (logs_in(cluster, port, "current"), logs_in(cluster, port, "retired")) == (True, False)
+        cluster.starling("check", cluster.address, "--data")
+
+
+@pytest.mark.parametrize("cluster", [{}], indirect=True)
+def test_an_open_bus_stops_the_upgrade_until_the_dead_member_is_removed(cluster):
+    dead, replica = (cluster.replica_of(each) for each in cluster.primaries()[:2])
+    cluster.kill(*cluster.ports)
+    for port in cluster.ports:  # As after an upgrade from 1.4 that a dead member has kept from ending.
+        file = cluster.node_dir(port).folder / "nodes.conf"
+        file.with_name("nodes.conf.recent").replace(file.with_name("unused"))
+        file.write_text(re.sub(r" (busKeys|autoAcks) \S+", "", file.read_text()))
+    cluster.restart(*{*cluster.ports} - {dead.address[1]})
+    cluster.wait_for_state_ok()
+
+    refusal = cluster.starling("status", cluster.address, "--can-stop", replica.id, "--wait", code=3)
+    assert "Upgrade no node yet" in refusal
+    assert "Upgrade no node yet" in cluster.starling("status", cluster.address, "--check", code=3)
+    cluster.starling(*re.search(r"starling (del-node \S+ \w+)", refusal)[1].split())
+    until(
+        "the bus to close",
+        lambda: all("cluster_bus_closed" in cluster.info(each) for each in cluster.running_ports()),
     )
-
-    def closed():
-        return ["cluster_bus_closed" in cluster.info(port) for port in cluster.ports]
-
-    with Appender(cluster) as writer:
-        for port in sorted(cluster.ports, key=lambda port: cluster.myself(port).is_primary):
-            assert not any(closed())
-            cluster.replace(port, upgrade=True)
-            writer.wait_for_writes()
-        until("the bus to close", lambda: all(closed()))
-        writer.wait_for_writes()
-        cluster.replace(cluster.ports[0], upgrade=True)
-    assert (writer.errors, writer.lost()) == ([], [])
-    assert "open-bus" not in cluster.starling("check", cluster.address)
-    cluster.check_publish(*cluster.ports[:2])
+    cluster.replace_by_the_guide(replica.address[1])
 
 
 @pytest.mark.parametrize("cluster", [{"replicas": 0}], indirect=True)
-def test_a_node_of_this_release_can_be_added_before_the_bus_has_closed(cluster, launch, by_tls):
+def test_a_node_is_added_and_removed_in_a_mixed_cluster(cluster, launch, by_tls):
     if by_tls:
-        pytest.skip("a bus with TLS is never open")
+        pytest.skip("the new node has no certificate")
+    cluster.replace(cluster.ports[1], upgrade=True)
     new = launch(STARLING, "--cluster-enabled", "yes")
-    assert "joined as a primary" in cluster.starling("add-node", new.address, cluster.address)
-    # Both sides send CLUSTER MEET, so a handshake can be listed beside the member for a while.
-    until("four members", lambda: cluster.info(cluster.port)["cluster_known_nodes"] == "4")
+
+    def has_members(count):
+        return all(cluster.info(port)["cluster_known_nodes"] == count for port in cluster.ports)
+
+    for _ in range(2):
+        assert "joined as a primary" in cluster.starling("add-node", new.address, cluster.address)
+        # Both sides send CLUSTER MEET, so a handshake can be listed beside the member for a while.
+        until("four members", lambda: has_members("4"))
+        cluster.starling("del-node", cluster.address, new.address)
+        until("three members", lambda: has_members("3"))
+    cluster.wait_until_ok()
 
 
 @pytest.mark.timeout(900)

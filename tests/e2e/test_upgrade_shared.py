@@ -14,7 +14,6 @@ pytestmark = pytest.mark.e2e
 OPTIONS = {"cluster-write-acks": "0", "requirepass": "retired"}
 FILE = (
     *("requirepass retired", "masterauth retired"),
-    # Release 1.4 stores further fingerprints for permissions that name JSON or Bloom filter commands.
     *("user app on >retired ~* +@read +json.set +bf.add", "user gone on >retired +ping"),
     *("slowlog-max-len 1", "acllog-max-len 1", "maxmemory-samples 1"),
 )
@@ -96,9 +95,7 @@ def test_users_and_values_survive_with_outdated_rewritten_and_edited_files(tmp_p
         check()
         assert {config(cluster.client(port), "maxmemory-samples") for port in cluster.ports} == {"4"}
 
-        if "cluster-secret" not in shape:
-            return  # The bus has closed for release 1.4.
-        # After a return, release 1.4 must not take the values of a rewrite for edits.
+        # After a return, the latest release must not take the values of a rewrite for edits.
         port = cluster.ports[1]
         for password in ("retired", "current"):
             cluster.client(port).call("CONFIG", "REWRITE")
