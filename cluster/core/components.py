@@ -118,7 +118,7 @@ class Components:
         self.prober = Prober(env, outbox, members, voters, local_copy, self.round_trip, probe_listener)
         self.suspicion = Suspicion(env, outbox, members, voters, self.gossip, self.announcer, self.prober)
         self.addresses = Addresses(env, outbox, members, self.announcer, self.prober)
-        self.capabilities = CapabilityExchange(env, outbox, members)
+        self.capabilities = CapabilityExchange(env, outbox, members, state.member_keys)
         self.database_switch = DatabaseSwitch(env, outbox, members, slot_map)
 
         self.roles = Roles(
@@ -346,8 +346,10 @@ class Components:
         )
         self.autopilot.restore(loaded.autopilot)
         self._state.members.restore(loaded.peers)
-        self._state.member_keys.restore(loaded.bus_keys, self._state.members.others)
         self._state.tombstones.restore(loaded.tombstones)
+        self._state.member_keys.restore(
+            loaded.bus_keys, self._state.members.others, is_old=not loaded.uses_join_keys
+        )
         self.restart.restore(loaded.peers)
         self._state.slot_map.marks.restore(loaded.migrating, loaded.importing)
         self._state.slot_map.add_departed(loaded.departed)

@@ -210,10 +210,18 @@ class Core:
         self._settle()
 
     def replace_relay_key(self, now_ms: int, key: bytes) -> None:
-        """Sets a new relay key, and makes the members ask for it."""
-        self._begin(now_ms)
         self.settings.relay_key = key
+        self.announce_keys(now_ms)
+
+    def announce_keys(self, now_ms: int) -> None:
+        """Makes the members ask for this node's relay key and join keys."""
+        self._begin(now_ms)
         self._components.announcer.member(above=self.members.saved_incarnation)
+        self._settle()
+
+    def set_old_members(self, now_ms: int, *, has_any: bool) -> None:
+        self._begin(now_ms)
+        self.member_keys.set_old_members(has_any=has_any)
         self._settle()
 
     def update_member_keys(self, now_ms: int, keys: dict[str, bytes], removed_ids: list[str]) -> None:

@@ -24,6 +24,7 @@ Source: https://redis.io/docs/latest/commands/cluster-nodes/
 - `databases`: every member has had several databases (membership/database_switch.py).
 - `busKeys`: the members' public keys (state/member_keys.py).
 - `forgotten`: the nodes that CLUSTER FORGET has removed (state/tombstones.py).
+- `joinKeys`: no member runs release 2.0 any more, so a hash or a certificate admits none.
 - `clusterId`: the cluster's id.
 - `founding`: during a founding, the seeds' ids, the founder's first. `committed` is 1 once the seed cannot
   give it up.
@@ -190,6 +191,8 @@ def saved_text(state: State) -> str:
         lines[-1] += f" busKeys {state.member_keys.to_text()}"
     if state.tombstones.entries:
         lines[-1] += f" forgotten {state.tombstones.text}"
+    if state.members.others and not state.member_keys.has_old_members:
+        lines[-1] += " joinKeys 1"
     if state.votes.records:
         lines[-1] += f" inSync {records_text.to_text(state.votes.records.values())}"
     if shards := records_text.shards_to_text(state.votes.records.values()):
@@ -251,6 +254,7 @@ class SavedView:
     allows_databases: bool = False
     bus_keys: dict[str, bytes] | None = None
     tombstones: list[Tombstone] = field(default_factory=list)
+    uses_join_keys: bool = False
     promise_ms: int = 0
     sync_records: dict[str, SyncRecord] = field(default_factory=dict)
     granted_votes: GrantedVotes = field(default_factory=GrantedVotes)
@@ -376,6 +380,7 @@ class _Parser:
         view.cluster_id = self._id(pairs["clusterId"]) if "clusterId" in pairs else ""
         view.served_id = self._id(pairs["servedId"]) if "servedId" in pairs else ""
         view.has_hand_over_epoch = "handOverEpoch" in pairs
+        view.uses_join_keys = "joinKeys" in pairs
         view.allows_databases = "databases" in pairs
         view.data = saved_data.from_text(pairs.get("savedData", ""))
         view.retired_id = self._id(pairs["setAside"]) if "setAside" in pairs else ""

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from typing import NamedTuple, Protocol
 
 from starling.cluster.core.admin_commands import SaveConfig
@@ -40,6 +39,7 @@ from starling.cluster.node.standalone.relay import RelayPort
 from starling.cluster.node.standalone.routing.port import RoutingPort
 from starling.cluster.node.world import World
 from starling.cluster.replication.replication import Replication
+from starling.cluster.session.acl.join_keys import JoinKeys
 from starling.cluster.spec.options import ServerOptions
 
 FINAL_SAVE_MS = 3000
@@ -49,7 +49,7 @@ FINAL_SAVE_MS = 3000
 class StoredCluster(NamedTuple):
     core: Core
     precedence: Precedence
-    configured_hashes: Iterable[bytes]
+    configured_hashes: JoinKeys
     """The hashes of this node's own passwords, from before the shared directives were applied."""
 
 

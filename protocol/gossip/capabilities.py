@@ -1,6 +1,6 @@
 """Capabilities: the optional cluster bus features that a node advertises, so that releases can be mixed.
 
-Each is one of 64 bits, and keeps its meaning in all later releases. The next free one is 1 << 35. A node
+Each is one of 64 bits, and keeps its meaning in all later releases. The next free one is 1 << 36. A node
 keeps and ignores the bits of a later release. See docs/internals/gossip.md.
 """
 
@@ -18,7 +18,9 @@ DATABASES_IN_EFFECT: Final = 1 << 33
 """The node knows that every member has had several databases."""
 KNOWS_UNCERTAIN: Final = 1 << 34
 """As the source of a MIGRATE, the node knows that its target may have stored a key despite UNCERTAIN."""
-ALL_CAPABILITIES: Final = RELEASE_2_0 | AUTO_ACKS_IN_EFFECT | KNOWS_UNCERTAIN
+JOIN_KEYS: Final = 1 << 35
+"""The node proves passwords by their join keys, and presents its own key over TLS too."""
+ALL_CAPABILITIES: Final = RELEASE_2_0 | AUTO_ACKS_IN_EFFECT | KNOWS_UNCERTAIN | JOIN_KEYS
 """What every node of this release advertises."""
 
 

@@ -73,6 +73,7 @@ from starling.protocol.gossip.messages import (
     IndirectAck,
     InSync,
     InSyncAck,
+    JoinKey,
     LastWrite,
     Meet,
     MemberFact,
@@ -278,6 +279,7 @@ _LAYOUTS: dict[int, Layout] = {
             "sentinel_tls_port": PORT,
             "replica_port": PORT,
             "replica_tls_port": PORT,
+            "join_keys": many(record(JoinKey, {"password_hash": BYTES, "key": BYTES}), _ITEMS_MAX),
         },
     ),
     9: Layout(

@@ -27,16 +27,20 @@ Without a secret, the nodes use their own keys (cluster/node/bus/key_exchange.py
     32     its nonce
     32     its permanent public key
     32     its public key for this handshake
-    1      0
+    1      1 if its members may run release 2.0, else 0
 
 The peer replies with its own nonce and two keys. The initiator then sends
 
-    1      the number of passwords
-    16     a proof of each
+    1      the number of proofs
+    16     each proof of a password's join key or hash
     16     authentication tag
 
 The peer replies with one of REFUSALS, or with ADMITTED and its own proofs in the same form. If the initiator
 refuses the peer, it sends one of REFUSALS too.
+
+Over TLS, release 2.0 knows only the first handshake, with an empty secret. A node that may meet that release
+therefore begins with it, and ends its nonce with KEYS_OFFERED. A later release replies "STARLNG3" to that,
+and the initiator starts over with the second handshake.
 
 After either handshake, the initiator sends records, encrypted and authenticated with a per-link key and
 implicitly numbered:
@@ -83,6 +87,7 @@ RESPONSE_BYTES: Final = NONCE_BYTES + TAG_BYTES
 DATAGRAM_FALLBACK: Final = 1
 
 KEYED_LINK: Final = b"STARLNG3"
+KEYS_OFFERED: Final = b"KEYS"
 NODE_KEY_BYTES: Final = 32
 KEYED_HELLO_BYTES: Final = PREFACE_BYTES + NONCE_BYTES + 2 * NODE_KEY_BYTES + 1
 PASSWORDS_MAX: Final = 64

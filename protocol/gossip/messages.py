@@ -462,6 +462,14 @@ class Rumors(Message):
 
 
 @value
+class JoinKey:
+    """The key with which a node proves the password that has this hash."""
+
+    password_hash: bytes
+    key: bytes = field(repr=False)
+
+
+@value
 class RumorAcks(Message):
     """Acknowledges the batch of gossip (Rumors message) with this `number`, with one ack per item, in order.
 
@@ -490,6 +498,7 @@ class RumorAcks(Message):
     sentinel_tls_port: int = 0
     replica_port: int = 0
     replica_tls_port: int = 0
+    join_keys: tuple[JoinKey, ...] = ()
 
 
 @value

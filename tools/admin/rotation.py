@@ -18,6 +18,7 @@ class Rotation:
     def __init__(self, changes: Changes, user: str, password: str) -> None:
         self._changes, self._user, self._password = changes, user, password
         self._rule = "#" + hash_of(password.encode(errors="surrogateescape")).decode()
+        self._addition = ">" + password  # With only its hash, the members could not admit a node that has it.
         if changes.unshared and changes.servers.lost:
             # That node would return with a password that the others no longer send or accept.
             raise AdminError(f"without shared state, all nodes must be up: {changes.servers.lost[0]}")
@@ -31,7 +32,7 @@ class Rotation:
                 f"the user {printable(self._user)} has no password, so setting one locks out its clients; "
                 "if you want that, use `starling acl setuser`"
             )
-        self._changes.apply("ACL", "SETUSER", self._user, self._rule)
+        self._changes.apply("ACL", "SETUSER", self._user, self._addition)
         # Until its file has the new password, CONFIG SET would detach masterauth from that file.
         if not self._has_masterauth_file:
             self._switch_replicas()
@@ -46,7 +47,7 @@ class Rotation:
         self._switch_replicas()
         if self._sets_requirepass:
             self._changes.apply("CONFIG", "SET", "requirepass", self._password)
-        self._changes.apply("ACL", "SETUSER", self._user, "resetpass", self._rule)
+        self._changes.apply("ACL", "SETUSER", self._user, "resetpass", self._addition)
 
     def outdated_nodes(self) -> list[str]:
         """Returns the nodes whose files give the user another password, after retire_others()."""

@@ -22,6 +22,7 @@ from starling.cluster.server.context import Context
 from starling.cluster.server.shared.draft import Draft, Plan
 from starling.cluster.server.shared.entries import user_value
 from starling.cluster.server.shared.files import EditedError
+from starling.cluster.session.acl.join_keys import join_keys_in
 from starling.cluster.session.acl.rules import (
     channels_text,
     commands_text,
@@ -128,6 +129,8 @@ def plan_setuser(ctx: Context, args: tuple[bytes, ...]) -> Plan:
 
 
 def _plan_rules(ctx: Context, name: bytes, rules: tuple[bytes, ...], *, may_repeat: bool) -> Plan:
+    if ctx.server.core is not None:
+        ctx.server.users.join_keys |= join_keys_in(rules)
     changes = ctx.server.host.local_changes
     # A transaction runs the command on this node first.
     before, was_changed = user_value(ctx.server.users.get(name)), changes.has((Kind.USER, name))

@@ -8,7 +8,7 @@ The query is Rumors without a rumor, and the answer an empty RumorAcks. A node a
 The previous answer stays in force until the new one arrives. A cluster at rest sends no queries.
 
 The answer also carries the address that the member announces to clients (`Peer.client_endpoint`), any
-standalone ports, and the relay key.
+standalone ports, the relay key and the join keys.
 
 A member whose answer shows a release before OLDEST_RELEASE is *refused*. Only the query and its answer then
 pass, in either direction, so both sides see a partition, for which their failover rules are made. Nothing of
@@ -71,6 +71,7 @@ class CapabilityExchange:
     _env: parts.Environment
     _outbox: parts.Outbox
     _members: parts.Members
+    _member_keys: parts.MemberKeys
 
     def __post_init__(self) -> None:
         self._queries: dict[str, _Query] = {}
@@ -144,6 +145,7 @@ class CapabilityExchange:
             sentinel_tls_port=ports.sentinel_tls_port,
             replica_port=ports.replica_port,
             replica_tls_port=ports.replica_tls_port,
+            join_keys=self._member_keys.join_keys,
         )
         self._outbox.answer(source, answer)
         if source.capabilities is None or message.number & AFTER_START:
@@ -172,6 +174,7 @@ class CapabilityExchange:
             message.replica_tls_port,
         )
         source.relay_key = message.relay_key
+        self._member_keys.receive_join_keys(message.join_keys)
         endpoint = ClientEndpoint(
             message.client_ipv4, message.client_ipv6, message.client_port, message.client_tls_port
         )

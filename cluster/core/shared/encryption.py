@@ -1,7 +1,7 @@
-"""Encrypts shared entries for one receiver, so that passwords are unreadable even on an unencrypted bus.
+"""Encrypts shared entries for one receiver, as release 2.0 expects.
 
-Each message has its own key, from an X25519 exchange. That defeats recording, but authenticates no one: only
-cluster-secret or TLS keeps others from posing as a member.
+Each message has its own key, from an X25519 exchange. That defeats recording even if cluster-secret leaks,
+but authenticates no one. The bus does that.
 """
 
 from __future__ import annotations

@@ -5,6 +5,7 @@ from starling.cluster.core.state.epochs import Epochs as Epochs
 from starling.cluster.core.state.identity import Identity as Identity
 from starling.cluster.core.state.local_copy import LocalCopy as LocalCopy
 from starling.cluster.core.state.management import Management as Management
+from starling.cluster.core.state.member_keys import MemberKeys as MemberKeys
 from starling.cluster.core.state.members import Members as Members
 from starling.cluster.core.state.outbox import Outbox as Outbox
 from starling.cluster.core.state.promises import Promises as Promises

@@ -7,9 +7,8 @@ response uses a separate link.
 With `cluster-secret`, all frames are encrypted and authenticated, and only nodes that know the secret are
 accepted. Two nodes agree on their datagram keys during the handshake of a link in either direction. If there
 is no key yet, the frame is sent over the link that negotiates one; the receiver treats it as a datagram and
-responds with a datagram. With `tls-cluster`, links use mutual TLS and no secret is needed; datagram keys are
-negotiated in the same way. With neither, the nodes authenticate with their own keys, and `Admission` decides
-whom to accept.
+responds with a datagram. Without a secret, the nodes authenticate with their own keys, and `Admission`
+decides whom to accept. With `tls-cluster`, either handshake runs inside mutual TLS.
 
 The handshake also names both nodes, and a message for a member is encrypted for that member alone. Otherwise
 whoever controls the network could redirect a vote, or any other answer, to a node for which it was not meant.
@@ -120,7 +119,7 @@ class Bus:
         self._receive = receive
         self._log = log
         self._log_throttled = Throttle(log, world.now_ms)
-        self._by_tls = False
+        self.by_tls = False
         self._node_id = ""
         self._listeners: dict[str, Listener] = {}
         self._datagrams: dict[str, DatagramPort] = {}
@@ -177,16 +176,13 @@ class Bus:
         Outgoing links that use another secret than the first are flushed and closed, so that nothing is sent
         under a secret that the other nodes are about to drop.
         """
-        if by_tls != self._by_tls:
-            self._by_tls = by_tls
+        if by_tls != self.by_tls:
+            self.by_tls = by_tls
             for host, listener in list(self._listeners.items()):
                 listener.close()
                 self._listeners[host] = self._listen(host)
-            for each in self._links():
-                each.abort()
+            self.reauthenticate()
         secrets = tuple(text.encode(errors="surrogateescape") for text in secret_texts)
-        if by_tls and not secrets:
-            secrets = (b"",)
         if secrets == self.keyring.secrets:
             return
         self.keyring.set_secrets(secrets)
@@ -249,7 +245,7 @@ class Bus:
         self._datagrams[host] = self._world.datagram(host, port, self._datagram)
 
     def _listen(self, host: str) -> Listener:
-        return self._world.listen(host, self.port, self._accept, tls="members" if self._by_tls else None)
+        return self._world.listen(host, self.port, self._accept, tls="members" if self.by_tls else None)
 
     def close(self) -> None:
         """Stops listening and drops every link."""
@@ -334,7 +330,7 @@ class Bus:
                 link,
                 timeout_ms=LINK_STALL_MS,
                 stall_ms=LINK_STALL_MS,
-                by_tls=self._by_tls,
+                by_tls=self.by_tls,
             )
         return link
 
@@ -455,7 +451,7 @@ class Bus:
             return
         self._mismatched.add(source[:2])
         what = "a cluster-secret or tls-cluster, and this node has neither"
-        if self.keyring.secrets:
+        if self.keyring.secrets or self.by_tls:
             what = "a different or missing cluster-secret or tls-cluster setting"
         self._log(
             "warning",

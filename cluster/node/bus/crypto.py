@@ -6,7 +6,7 @@ of a link contribute a random nonce. From the secret and the two nonces, HKDF de
 the link key and the datagram keys. A recorded link cannot be replayed, because the acceptor picks a new nonce
 each time. Each key is used in one direction only, and never twice with the same sequence number.
 
-An empty secret is sufficient on a TLS link: only the two ends know the nonces, and therefore the keys.
+Release 2.0 uses an empty secret on a TLS link, where only the two ends know the nonces.
 
 There is no forward secrecy: anyone who learns the secret can decrypt recorded traffic.
 """

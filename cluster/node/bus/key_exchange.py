@@ -1,13 +1,13 @@
-"""The handshake of a bus link without `cluster-secret` and `tls-cluster`. protocol/gossip/envelope.py has the
-wire format.
+"""The handshake of a bus link without `cluster-secret`. protocol/gossip/envelope.py has the wire format.
 
 Each node has a permanent X25519 key (RFC 7748), and draws another for each handshake. Three Diffie-Hellman
 results and all that was sent make up the link's secret. Only the owners of the two permanent keys can compute
 it, and a key that leaks later does not decrypt recorded traffic.
 
-Each side then proves the passwords that it knows, with an HMAC of that secret under each password's hash. A
-proof is thus useless on another link, and an eavesdropper cannot test guesses against it. The acceptor proves
-only passwords that the opener has proved, so connecting to a node reveals nothing to guess against either.
+Each side then proves the passwords that it knows, with an HMAC of that secret under each password's join key,
+and under its hash for release 2.0. A proof is thus useless on another link, reveals no password, and gives an
+eavesdropper nothing to test guesses against. The acceptor proves only what the opener has proved, so
+connecting to a node reveals nothing to guess against either.
 """
 
 from __future__ import annotations
@@ -18,12 +18,14 @@ from typing import Final, NamedTuple
 
 from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey, X25519PublicKey
 
-from starling.cluster.node.bus.admission import Admission, Applicant
+from starling.cluster.core.effects import Address
+from starling.cluster.node.bus.admission import UNPROVEN, Admission, Applicant
 from starling.cluster.node.bus.crypto import DerivedKeys, derive_keys
 from starling.protocol.gossip.envelope import (
     ADMITTED,
     KEYED_HELLO_BYTES,
     KEYED_LINK,
+    NEEDS_PASSWORD,
     NODE_KEY_BYTES,
     NONCE_BYTES,
     PASSWORDS_MAX,
@@ -40,7 +42,7 @@ _OPENER, _ACCEPTOR = b"starling bus opener ", b"starling bus acceptor "
 
 
 class Outcome(NamedTuple):
-    """`verdict` is ADMITTED or one of REFUSALS, and `is_ours` says which side gave it."""
+    """`verdict` is a result of Admission.judge(), and `is_ours` says which side gave it."""
 
     verdict: bytes
     is_ours: bool
@@ -78,8 +80,8 @@ class KeyExchange:
         self._introduction = make_nonce(identity, random_bytes) + b"".join(keys)
         self._secret = b""
 
-    def open(self, bus_port: int) -> None:
-        self._begin(self._as_opener(bus_port))
+    def open(self, bus_port: int, to: Address) -> None:
+        self._begin(self._as_opener(bus_port, to))
 
     def accept(self, hello: bytes) -> None:
         self._begin(self._as_acceptor(hello))
@@ -99,21 +101,21 @@ class KeyExchange:
                 return outcome
         return None
 
-    def _as_opener(self, bus_port: int) -> _Steps:
+    def _as_opener(self, bus_port: int, to: Address) -> _Steps:
         preface = KEYED_LINK + bus_port.to_bytes(2, "big")
-        hello = preface + self._introduction + bytes(1)
+        hello = preface + self._introduction + bytes((self._admission.has_old_members,))
         self._write(hello)
         theirs = yield _INTRODUCTION_BYTES
         self._agree(theirs, hello + theirs, is_opener=True)
-        hashes = self._admission.password_hashes()[:PASSWORDS_MAX]
-        self._write(self._proofs(_OPENER, hashes))
+        provable = self._admission.provable()[:PASSWORDS_MAX]
+        self._write(self._proofs(_OPENER, provable))
         verdict = yield len(ADMITTED)
         if verdict in REFUSALS:
             return Outcome(verdict, is_ours=False)
-        applicant = yield from self._read_proofs(_ACCEPTOR, theirs, hashes)
+        applicant = yield from self._read_proofs(_ACCEPTOR, theirs, provable)
+        applicant = applicant._replace(dialed=to)
         if (verdict := self._admission.judge(applicant)) != ADMITTED:
-            self._write(verdict)
-            return Outcome(verdict, is_ours=True)
+            return self._refuse(verdict)
         return Outcome(
             ADMITTED, is_ours=True, agreed=(applicant, derive_keys(self._secret, hello, theirs[:NONCE_BYTES]))
         )
@@ -122,13 +124,17 @@ class KeyExchange:
         theirs = hello[PREFACE_BYTES : KEYED_HELLO_BYTES - 1]
         self._agree(theirs, hello + self._introduction, is_opener=False)
         self._write(self._introduction)
-        applicant = yield from self._read_proofs(_OPENER, theirs, self._admission.password_hashes())
+        applicant = yield from self._read_proofs(_OPENER, theirs, self._admission.provable())
+        applicant = applicant._replace(has_old_members=bool(hello[-1]))
         if (verdict := self._admission.judge(applicant)) != ADMITTED:
-            self._write(verdict)
-            return Outcome(verdict, is_ours=True)
+            return self._refuse(verdict)
         self._write(ADMITTED + self._proofs(_ACCEPTOR, applicant.proven))
         keys = derive_keys(self._secret, hello, self._introduction[:NONCE_BYTES])
         return Outcome(ADMITTED, is_ours=True, agreed=(applicant, keys))
+
+    def _refuse(self, verdict: bytes) -> Outcome:
+        self._write(NEEDS_PASSWORD if verdict == UNPROVEN else verdict)
+        return Outcome(verdict, is_ours=True)
 
     def _agree(self, theirs: bytes, transcript: bytes, *, is_opener: bool) -> None:
         permanent = X25519PublicKey.from_public_bytes(theirs[NONCE_BYTES:-NODE_KEY_BYTES])
@@ -140,12 +146,12 @@ class KeyExchange:
             raise AuthenticationFailed("invalid public key") from None
         self._secret = hmac.digest(transcript, b"".join(results), "sha256")
 
-    def _proofs(self, role: bytes, hashes: Iterable[bytes]) -> bytes:
-        proofs = b"".join([_tag(each, role + self._secret) for each in hashes])
+    def _proofs(self, role: bytes, provable: Iterable[bytes]) -> bytes:
+        proofs = b"".join([_tag(each, role + self._secret) for each in provable])
         return bytes((len(proofs) // TAG_BYTES,)) + proofs + _tag(self._secret, role + proofs)
 
     def _read_proofs(
-        self, role: bytes, theirs: bytes, hashes: list[bytes]
+        self, role: bytes, theirs: bytes, provable: list[bytes]
     ) -> Generator[int, bytes, Applicant]:
         (count,) = yield 1
         if count > PASSWORDS_MAX:
@@ -154,6 +160,6 @@ class KeyExchange:
         if not hmac.compare_digest(data[-TAG_BYTES:], _tag(self._secret, role + data[:-TAG_BYTES])):
             raise AuthenticationFailed("handshake was altered, or the peer does not own its key")
         proofs = {data[start : start + TAG_BYTES] for start in range(0, count * TAG_BYTES, TAG_BYTES)}
-        proven = tuple(each for each in hashes if _tag(each, role + self._secret) in proofs)
+        proven = tuple(each for each in provable if _tag(each, role + self._secret) in proofs)
         public_key = theirs[NONCE_BYTES:-NODE_KEY_BYTES]
-        return Applicant(identity_in(theirs), public_key, self._peer_host, proven, role == _ACCEPTOR)
+        return Applicant(identity_in(theirs), public_key, self._peer_host, proven, None)

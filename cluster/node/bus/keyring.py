@@ -34,6 +34,7 @@ from starling.cluster.node.bus.key_exchange import KeyExchange
 from starling.protocol.gossip.envelope import (
     ENCRYPTED_DATAGRAM,
     KEY_ID_END,
+    KEYS_OFFERED,
     NONCE_BYTES,
     PREFACE_BYTES,
     RESPONSE_BYTES,
@@ -84,19 +85,25 @@ class KeyRing:
         self._identities.clear()
 
     def start_handshake(self, bus_port: int) -> OutgoingHandshake:
-        """Starts an outgoing handshake with the first secret. The caller sends the result's `hello`."""
-        return OutgoingHandshake(self.secrets[0], bus_port, make_nonce(self.identity, self._random_bytes))
+        """Starts an outgoing handshake with the first secret, or else release 2.0's handshake over TLS. The
+        caller sends the result's `hello`.
+        """
+        nonce = make_nonce(self.identity, self._random_bytes)
+        if self.secrets:
+            return OutgoingHandshake(self.secrets[0], bus_port, nonce)
+        return OutgoingHandshake(b"", bus_port, nonce[: -len(KEYS_OFFERED)] + KEYS_OFFERED)
 
     def accept(self, hello: bytes) -> IncomingHandshake | None:
         """Verifies the first handshake message (`hello`) of an incoming bus connection, and returns the
-        response and the new encryption keys. Returns None if the peer knows none of the secrets.
+        response and the new encryption keys. Returns None if the peer knows none of the secrets. Without a
+        secret, anyone passes, so call it only over TLS.
 
         The new UDP keys are valid for receiving at once, because datagrams may arrive before the first
         encrypted TCP message. They are not used for sending yet, because `hello` could be a replay. The first
         encrypted TCP message rules that out. The caller must call install() when that message arrives, or
         drop() if it never does.
         """
-        for secret in self.secrets:
+        for secret in self.secrets or (b"",):
             if verify_hello(secret, hello):
                 nonce = make_nonce(self.identity, self._random_bytes)
                 agreed = derive_keys(secret, hello, nonce)

@@ -9,24 +9,28 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from functools import partial
 from typing import TYPE_CHECKING, Protocol
 
 from starling.cluster.core.effects import Address
-from starling.cluster.node.bus.admission import Admission
+from starling.cluster.node.bus.admission import Admission, Applicant
 from starling.cluster.node.world import REFUSED, TLS_FAILED, Link
 from starling.protocol.gossip.codec import MalformedFrame, decode
 from starling.protocol.gossip.envelope import (
+    ADMITTED,
     DATAGRAM_FALLBACK,
     ENCRYPTED_LINK,
     HELLO_BYTES,
     KEYED_HELLO_BYTES,
     KEYED_LINK,
+    KEYS_OFFERED,
     PLAIN_LINK,
     PREFACE_BYTES,
     REFUSAL,
     REFUSALS,
     RELAY_LINK,
     RESPONSE_BYTES,
+    TAG_BYTES,
     may_deliver,
 )
 from starling.protocol.gossip.messages import Message
@@ -88,6 +92,7 @@ class LinkHost(Protocol):
     stats: BusStats
     port: int
     sendbuf_limit: int
+    by_tls: bool
     keyring: KeyRing
     admission: Admission | None
     on_refused: Callable[[Address], None]
@@ -97,7 +102,7 @@ class LinkHost(Protocol):
     def received(self, source: Address, message: Message) -> None: ...
 
     def refused(self, peer: Address, verdict: bytes, *, is_ours: bool) -> None:
-        """Reports a key exchange that has ended with one of REFUSALS, or plaintext as PLAIN_LINK."""
+        """Reports a key exchange that has ended with a refusal, or plaintext as PLAIN_LINK."""
 
     def malformed(self, source: Address, error: MalformedFrame) -> None: ...
 
@@ -119,6 +124,18 @@ class LinkHost(Protocol):
     def ended(self, link: IncomingLink | OutgoingLink) -> None: ...
 
 
+def _admits_keyless(host: LinkHost, keys: DatagramKeys, peer: Address, *, is_dialed: bool) -> bool:
+    """Judges a peer that has used release 2.0's handshake over TLS, and so has shown only a certificate."""
+    assert host.admission is not None
+    applicant = Applicant(
+        keys.identity, b"", peer.host, (), peer if is_dialed else None, has_old_members=True
+    )
+    keys.secret = applicant.credential
+    if (verdict := host.admission.judge(applicant)) != ADMITTED:
+        host.refused(peer, verdict, is_ours=True)
+    return verdict == ADMITTED
+
+
 class OutgoingLink:
     """A link that this node opened. Frames are queued until it is connected and its handshake is complete."""
 
@@ -130,7 +147,9 @@ class OutgoingLink:
         """The node that has accepted the link, if the handshake names it."""
         self._host = host
         self._keyring = keyring = host.keyring
-        self._handshake = keyring.start_handshake(host.port) if keyring.secrets else None
+        admission = host.admission
+        may_meet_old = host.by_tls and admission and (admission.has_old_members or not admission.has_members)
+        self._handshake = keyring.start_handshake(host.port) if keyring.secrets or may_meet_old else None
         self._exchange: KeyExchange | None = None
         self.secret = self._handshake.secret if self._handshake is not None else None
         """The `cluster-secret` value in use, or the peer's credential after a key exchange."""
@@ -179,9 +198,15 @@ class OutgoingLink:
             link.abort()
         elif self._handshake is not None:
             self._write(self._handshake.hello)
-        elif self._host.admission is not None:
-            self._exchange = self._keyring.exchange(self._host.admission, link.peer_address[0], self._write)
-            self._exchange.open(self._host.port)
+        else:
+            self._open_exchange()
+
+    def _open_exchange(self) -> None:
+        self._handshake = None
+        if self._host.admission is not None and self._link is not None:
+            peer_host = self._link.peer_address[0]
+            self._exchange = self._keyring.exchange(self._host.admission, peer_host, self._write)
+            self._exchange.open(self._host.port, self.to)
 
     def received(self, data: bytes) -> None:
         """Verifies the peer's handshake response and then sends the queued messages. Any other input closes
@@ -193,9 +218,14 @@ class OutgoingLink:
         if self._response[: len(REFUSAL)] == REFUSAL:
             self._host.secret_mismatch(self.to)
         elif self._handshake is not None and not self.is_ready:
+            if self._response == KEYED_LINK and not self.secret:
+                self._response = b""
+                self._open_exchange()
+                return
             if len(self._response) < RESPONSE_BYTES:
                 return
-            if (agreed := self._handshake.finish(self._response)) is not None:
+            agreed = self._handshake.finish(self._response)
+            if agreed and (self.secret or _admits_keyless(self._host, agreed[1], self.to, is_dialed=True)):
                 self._begin_encrypted(*agreed)
                 return
         elif self._exchange is not None and not self.is_ready:
@@ -217,11 +247,10 @@ class OutgoingLink:
             self.close()
         else:
             peer, keys = outcome.agreed
-            self.secret = peer.credential
             self._begin_encrypted(*self._keyring.opened(peer.credential, peer.identity, keys))
 
     def _begin_encrypted(self, encryptor: RecordEncryptor, keys: DatagramKeys) -> None:
-        self._encryptor, self.identity = encryptor, keys.identity
+        self._encryptor, self.identity, self.secret = encryptor, keys.identity, keys.secret
         self._keyring.install(keys)
         self._keyring.found_at(self.to[:2], keys.identity)
         self.is_ready = True
@@ -359,26 +388,38 @@ class IncomingLink:
         if magic == KEYED_LINK and self._host.admission is not None and not keyring.secrets:
             if len(hello) >= KEYED_HELLO_BYTES:
                 self._begin_exchange(self._host.admission, link)
-        elif magic != ENCRYPTED_LINK or not keyring.secrets:
-            self._refuse(link)
+        elif magic != ENCRYPTED_LINK or not (keyring.secrets or self._host.by_tls):
+            self._mismatched(link)
         elif len(hello) >= HELLO_BYTES:
-            self._accepted = keyring.accept(hello[:HELLO_BYTES])
-            if self._accepted is None:
-                self._refuse(link)
-            else:
-                self._host.stats.bytes_sent += len(self._accepted.answer)
-                link.write(self._accepted.answer)
-                return hello[HELLO_BYTES:]
+            return self._accept_hello(link)
         return b""
 
-    def _begin_exchange(self, admission: Admission, link: Link) -> None:
-        def write(data: bytes) -> None:
-            self._host.stats.bytes_sent += len(data)
-            link.write(data)
+    def _accept_hello(self, link: Link) -> bytes:
+        keyring, hello = self._host.keyring, self._hello[:HELLO_BYTES]
+        accepted = keyring.accept(hello)
+        if accepted is None:
+            self._mismatched(link)
+        elif not keyring.secrets and hello[:-TAG_BYTES].endswith(KEYS_OFFERED):
+            keyring.drop(accepted.keys)
+            self._hello = b""
+            self._write(link, KEYED_LINK)
+        elif keyring.secrets or _admits_keyless(self._host, accepted.keys, self._peer, is_dialed=False):
+            self._accepted = accepted
+            self._write(link, accepted.answer)
+            return self._hello[HELLO_BYTES:]
+        else:
+            keyring.drop(accepted.keys)
+            self._refuse(link)
+        return b""
 
+    def _write(self, link: Link, data: bytes) -> None:
+        self._host.stats.bytes_sent += len(data)
+        link.write(data)
+
+    def _begin_exchange(self, admission: Admission, link: Link) -> None:
         if len(self._hello) > KEYED_HELLO_BYTES:
             raise MalformedFrame("data before the end of the handshake")
-        self._exchange = self._host.keyring.exchange(admission, self._peer.host, write)
+        self._exchange = self._host.keyring.exchange(admission, self._peer.host, partial(self._write, link))
         self._exchange.accept(self._hello)
 
     def _continue_exchange(self, exchange: KeyExchange, link: Link, data: bytes) -> bytes:
@@ -398,14 +439,16 @@ class IncomingLink:
             link.close()
         return b""
 
-    def _refuse(self, link: Link) -> None:
+    def _mismatched(self, link: Link) -> None:
         if self._hello.startswith(PLAIN_LINK):
             self._host.refused(self._peer, PLAIN_LINK, is_ours=True)
         else:
             self._host.secret_mismatch(self._peer)
+        self._refuse(link)
+
+    def _refuse(self, link: Link) -> None:
         self.refused = True
-        self._host.stats.bytes_sent += len(REFUSAL)
-        link.write(REFUSAL)
+        self._write(link, REFUSAL)
         link.close()
 
     def _messages(self, data: bytes) -> list[tuple[Address, Message]]:

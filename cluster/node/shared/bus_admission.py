@@ -1,21 +1,25 @@
-"""Keeps a bus without `cluster-secret` and `tls-cluster` as closed as the client port.
+"""Keeps a bus without `cluster-secret` as closed as the client port.
 
 A node admits a member that proves the key stored for it, and any other peer only as it would a client: with a
-valid password, or by protected mode if there is none. Both ends of a link apply this rule. A peer's key is
-stored once it is a member, so no later change of passwords separates two members or keeps one from returning.
+valid password, or if there is none, by its certificate or protected mode. Both ends of a link apply this
+rule. A peer's key is stored once it is a member, so no later change of passwords separates two members.
 
 A nodes.conf of Redis, or of a release before 2.0, has no keys. The first key that each of its members
 presents is stored.
+
+Release 2.0 proves only a password's hash, and over TLS nothing. Anyone can claim to run it, so that counts
+only from a listed member, and only until all members have been upgraded. A new node learns that its cluster
+is in that state from a member that has proved the password, or from the operator's CLUSTER MEET.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import Final
 
 from starling.cluster.core.core import Core
 from starling.cluster.core.effects import Address
-from starling.cluster.node.bus.admission import Applicant
+from starling.cluster.node.bus.admission import UNPROVEN, Applicant
 from starling.cluster.node.bus.bus import Bus
 from starling.cluster.node.clients.addresses import is_local
 from starling.cluster.node.runtime.log import Log
@@ -24,6 +28,7 @@ from starling.cluster.node.shared.node_key import KEY_SUFFIX, load_node_key
 from starling.cluster.node.shared.refusal_log import NEEDED_PASSWORD, RefusalLog
 from starling.cluster.node.world import World
 from starling.cluster.server.server import Server
+from starling.protocol.gossip.capabilities import JOIN_KEYS
 from starling.protocol.gossip.envelope import (
     ADMITTED,
     NEEDS_PASSWORD,
@@ -35,11 +40,17 @@ from starling.protocol.gossip.envelope import (
 )
 
 GUESTS_MAX: Final = 4096
+JOINING_MS: Final = 30_000
+"""A node that has just joined may not know all members, and so cannot tell that all are upgraded."""
 
 _PROTECTED: Final = "protected mode. Give all nodes the same password, or set protected-mode no"
 _JOIN_OBSTACLES: Final = {
     (PLAIN_LINK, True): "refuses the open bus of release 1.4, which its cluster still uses",
     (NEEDS_PASSWORD, False): f"is refused, and needs {NEEDED_PASSWORD}",
+    (
+        UNPROVEN,
+        True,
+    ): "has no proof of its peers' password; its log says what to do",
     (NOT_LOCAL, False): f"is refused by a node in {_PROTECTED}",
     (NOT_LOCAL, True): f"refuses other hosts in {_PROTECTED}",
     (NEEDS_TLS, False): "is refused by a node that requires certificates. Set tls-cluster yes on all nodes",
@@ -76,13 +87,24 @@ class BusAdmission:
         self._listed_ids: tuple[str, ...] = ()
         self._ids_by_identity: dict[bytes, str] = {}
         self._checked_ids: tuple[str, ...] = ()
-        self._is_tick_due = False
+        self._is_tick_due = self._joins_old_members = False
+        self._informed_ms = 0
+
+    @property
+    def has_members(self) -> bool:
+        return bool(self._core.members.others)
+
+    @property
+    def has_old_members(self) -> bool:
+        # An open bus of release 2.0 would close on hearing this, and cut off its members of 1.4.
+        return self._keys.has_old_members and self.has_members and (self._keys.are_saved or self._bus.by_tls)
 
     def _is_empty(self) -> bool:
-        return not (self._core.members.others or self._core.me.claims or self._server.stored_count())
+        return not (self.has_members or self._core.me.claims or self._server.stored_count())
 
-    def password_hashes(self) -> list[bytes]:
-        return list(dict.fromkeys((*self._passwords.known(), *self._passwords.valid())))
+    def provable(self) -> list[bytes]:
+        hashes = dict.fromkeys((*self._passwords.known(), *self._passwords.valid()))
+        return [*self._passwords.keys_for(hashes).values(), *hashes]
 
     def _member_id(self, identity: bytes) -> str:
         if (ids := self._core.members.ids) is not self._listed_ids:
@@ -92,18 +114,19 @@ class BusAdmission:
     def judge(self, applicant: Applicant) -> bytes:
         node_id = self._member_id(applicant.identity)
         stored = self._public_key if node_id == self._core.me.node_id else self._keys.by_id.get(node_id)
-        if stored == applicant.public_key:
+        if stored and stored == applicant.public_key:
             return ADMITTED
-        if (guest := self._guests.get(applicant.credential)) is not None and guest.is_dialed:
-            applicant = applicant._replace(is_dialed=True)  # Its answers come on a link of its own.
+        if (guest := self._guests.get(applicant.credential)) is not None and guest.dialed:
+            applicant = applicant._replace(dialed=guest.dialed)  # Its answers come on a link of its own.
         # A node that has just joined must reach the members in order to catch up.
-        valid = self._passwords.valid() if node_id and stored is None else self._valid_hashes()
+        valid = self._passwords.valid() if node_id and not stored else self._valid_hashes()
         # A member that is known to be down may never return, so its id must not replace a password for good.
         is_awaited = stored == b"" and not (valid and self._core.peers[node_id].failed)
         verdict = ADMITTED if is_awaited else self._judge_as_client(applicant, valid)
         if verdict == ADMITTED:
             self._guests[applicant.credential] = applicant
-            if node_id:
+            self._joins_old_members |= applicant.has_old_members and not self.has_members
+            if node_id or self._joins_old_members:
                 self._tick_soon()
         return verdict
 
@@ -111,15 +134,35 @@ class BusAdmission:
         """Returns None while this node cannot tell which passwords are valid."""
         return None if self._passwords.may_be_outdated() else self._passwords.valid()
 
+    def _proves(self, applicant: Applicant, hashes: Iterable[bytes]) -> bool:
+        return any(key in applicant.proven for key in self._passwords.keys_for(hashes).values())
+
+    def _is_old_member(self, applicant: Applicant) -> bool:
+        """Whether release 2.0's rule applies to the peer."""
+        if self._is_empty():
+            # Only the operator can have asked to meet a peer that has not been admitted yet.
+            met = ((each.host, each.bus_port) for each in self._core.peers.values() if each.handshake)
+            return applicant.dialed is not None and applicant.dialed[:2] in met
+        is_listed = self._member_id(applicant.identity) not in ("", self._core.me.node_id)
+        return is_listed and (self._keys.has_old_members or self._joins_old_members)
+
     def _judge_as_client(self, applicant: Applicant, valid: list[bytes] | None) -> bytes:
         # An empty node knows the cluster that it asks to join only by the passwords that it was given for it.
-        if applicant.is_dialed and applicant.proven and self._is_empty():
+        accepted = valid or []
+        if applicant.dialed and self._is_empty():
+            accepted = [*self._passwords.known(), *accepted]
+        if self._proves(applicant, accepted):
+            return ADMITTED
+        has_old_proof = not applicant.public_key or any(each in applicant.proven for each in accepted)
+        if (has_old_proof or (self._bus.by_tls and self.has_members)) and self._is_old_member(applicant):
             return ADMITTED
         if valid is None:
             return NOT_YET
-        if any(each in valid for each in applicant.proven):
+        if valid:
+            return UNPROVEN if has_old_proof else NEEDS_PASSWORD
+        if self._bus.by_tls:
             return ADMITTED
-        if valid or not any(user.is_open for user in self._server.users):
+        if not any(user.is_open for user in self._server.users):
             return NEEDS_PASSWORD
         if not self._server.options.port and self._server.options.tls_auth_clients == "yes":
             return NEEDS_TLS
@@ -142,8 +185,28 @@ class BusAdmission:
 
     def tick(self) -> None:
         self._is_tick_due = False
+        if self._passwords.exchange_keys() and self.has_members and not self._bus.keyring.secrets:
+            self._core.announce_keys(self._world.now_ms())
+            self._settle()
+        if self._keys.has_old_members or self._joins_old_members:
+            self._follow_upgrade()
         if self._guests or self._core.members.ids is not self._checked_ids:
             self._review()
+
+    def _follow_upgrade(self) -> None:
+        now_ms, others = self._world.now_ms(), self._core.members.others
+        if self._joins_old_members:
+            self._joins_old_members, self._informed_ms = False, now_ms + JOINING_MS
+            has_any = True
+        elif others:
+            has_any = now_ms < self._informed_ms or not all(each.supports(JOIN_KEYS) for each in others)
+        else:
+            has_any = bool(self._guests)
+        if has_any != self._keys.has_old_members:
+            if others and not has_any:
+                self._log("notice", "No member runs release 2.0 any more, so its handshake admits none.")
+            self._core.set_old_members(now_ms, has_any=has_any)
+            self._settle()
 
     def _review(self) -> None:
         """Stores the keys of new members, and shuts out the peers that would no longer be admitted. Datagram
@@ -153,7 +216,7 @@ class BusAdmission:
         valid = self._valid_hashes() if self._guests else None
         for credential, guest in list(self._guests.items()):
             node_id = self._member_id(guest.identity)
-            if node_id and node_id != self._core.me.node_id:
+            if node_id and node_id != self._core.me.node_id and guest.public_key:
                 new[node_id] = self._guests.pop(credential).public_key
             elif len(self._guests) > GUESTS_MAX or self._judge_as_client(guest, valid) != ADMITTED:
                 revoked.add(self._guests.pop(credential).credential)

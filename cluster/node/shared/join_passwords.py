@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from itertools import islice
 from typing import Final
 
 from starling.cluster.core.core import Core
@@ -20,16 +21,21 @@ from starling.cluster.server.shared.entries import (
     directive_value,
     user_value,
 )
-from starling.cluster.session.acl.user import User, hash_of
+from starling.cluster.session.acl.join_keys import JoinKeys, join_keys_of
+from starling.cluster.session.acl.user import User
 from starling.cluster.session.acl.users import Users
 from starling.cluster.spec.options import ServerOptions
+from starling.protocol.gossip.envelope import PASSWORDS_MAX
 
 _CHECK_INTERVAL_MS: Final = 1000
+_SPARE_KEYS_MAX: Final = 4096
+"""Keys of invalid passwords are kept up to this number, because a key may arrive before its change does."""
 
 
-def password_hashes(options: ServerOptions) -> list[bytes]:
+def password_hashes(options: ServerOptions) -> JoinKeys:
+    """Returns the hashes of `masterauth` and `requirepass`, in that order, with their keys."""
     passwords = filter(None, (options.masterauth, options.requirepass))
-    return [hash_of(each.encode(errors="surrogateescape")) for each in passwords]
+    return join_keys_of(each.encode(errors="surrogateescape") for each in passwords)
 
 
 def _may_run(user: User, *commands: str) -> bool:
@@ -58,19 +64,28 @@ class JoinPasswords:
     that must join again may have retired passwords in its shared state, and valid ones in its files.
     """
 
-    def __init__(
-        self, server: Server, core: Core, precedence: Precedence, configured: Iterable[bytes]
-    ) -> None:
+    def __init__(self, server: Server, core: Core, precedence: Precedence, configured: JoinKeys) -> None:
         self._server = server
         self._core = core
         self._precedence = precedence
         self._configured = [*configured, *_hashes(self._server.users)]
         self._stale_since_ms: int | None = None
+        self._keys = server.users.join_keys
+        self._keys |= configured
+        self._checked = -1, -1
+        core.member_keys.offer_join_keys(self._valid_keys())
+        self._spread = set(self._keys)
+        """The hashes whose keys the members get without being told to ask."""
 
     def known(self) -> list[bytes]:
         """Returns the hashes that this node can offer, the most likely first."""
         hashes = (*password_hashes(self._server.options), *self._configured, *_hashes(self._server.users))
         return list(dict.fromkeys(hashes))
+
+    def keys_for(self, hashes: Iterable[bytes]) -> JoinKeys:
+        """Leaves out the passwords that neither this node nor another member has seen."""
+        self._keys |= password_hashes(self._server.options)
+        return {each: self._keys[each] for each in hashes if each in self._keys}
 
     def _current(self) -> list[bytes]:
         default = self._server.users.default
@@ -93,6 +108,7 @@ class JoinPasswords:
             return
         options, acl_text = precedence.tracker.configuration
         stated = parsed_users(options.user, acl_text, all_channels=precedence.file.all_channels)
+        self._keys |= stated.join_keys | password_hashes(options)
         for user in filter(_can_copy, self._server.users):
             key, line = (Kind.USER, user.name), stated.get(user.name)
             if line is None or not _can_copy(line):
@@ -105,7 +121,7 @@ class JoinPasswords:
                     content, REQUIREPASS
                 )
                 if (is_replaced or not line.passwords) and not is_local:
-                    yield from self._unloaded(user, REQUIREPASS, password_hashes(options)[-1:])
+                    yield from self._unloaded(user, REQUIREPASS, [*password_hashes(options)][-1:])
 
     def _unloaded(self, user: User, source: Key, hashes: Iterable[bytes]) -> list[bytes]:
         """Returns those `hashes` of a source that are known to be later than the user's passwords."""
@@ -139,3 +155,32 @@ class JoinPasswords:
     def tick(self) -> None:
         if self._stale_since_ms is not None and self._core.shared.is_current:
             self._stale_since_ms = None
+        # A node outside a cluster joins only with a password that it was given, not with that of a client.
+        self._server.users.learns_from_logins = bool(
+            self._core.members.others or self._core.management.cluster_id
+        )
+
+    def _valid_keys(self) -> JoinKeys:
+        return dict(islice(self.keys_for(self._current()).items(), PASSWORDS_MAX))
+
+    def exchange_keys(self) -> bool:
+        """Takes the keys that members have sent, and offers them ours. Returns whether they must ask again.
+
+        Only one node sees the password of a shared ACL SETUSER, but every member checks a new node.
+        """
+        member_keys, own = self._core.member_keys, password_hashes(self._server.options)
+        given = member_keys.take_join_keys() | own
+        self._keys |= given
+        self._spread.update(given)
+        if self._checked == (len(self._keys), self._core.shared.content.version):
+            return False
+        valid = self._valid_keys()
+        member_keys.offer_join_keys(valid)
+        has_news = not self._spread.issuperset(valid)
+        self._spread.update(valid)
+        if len(self._keys) > _SPARE_KEYS_MAX:
+            for each in self._keys.keys() - self.known():
+                del self._keys[each]
+            self._spread.intersection_update(self._keys)
+        self._checked = len(self._keys), self._core.shared.content.version
+        return has_news

@@ -6,11 +6,12 @@ from collections.abc import Callable
 from typing import Final
 
 from starling.cluster.core.effects import Address
+from starling.cluster.node.bus.admission import UNPROVEN
 from starling.cluster.node.bus.bus import MISMATCH_LOG_PERIOD_MS, MISMATCHES_MAX
 from starling.cluster.node.runtime.log import Log
 from starling.protocol.gossip.envelope import NEEDS_PASSWORD, NEEDS_TLS, NOT_LOCAL, PLAIN_LINK
 
-NEEDED_PASSWORD: Final = "the cluster's current password, in requirepass and masterauth or in its ACL file"
+NEEDED_PASSWORD: Final = "the cluster's current password, not its hash, as requirepass or masterauth"
 _PROTECTED: Final = "Give all nodes the same password or cluster-secret, or set protected-mode no."
 _TLS: Final = "Set tls-cluster yes on all nodes, or give them the same password or cluster-secret."
 _TEXTS: Final = {
@@ -21,6 +22,9 @@ _TEXTS: Final = {
     (NEEDS_PASSWORD, True): f"Refusing the node at {{}}: it knows no valid password. If it should join, give "
     f"it {NEEDED_PASSWORD}.",
     (NEEDS_PASSWORD, False): f"The node at {{}} refuses this node. Give this node {NEEDED_PASSWORD}.",
+    (UNPROVEN, True): "Refusing the node at {}: a password's hash or a certificate admits no node. Give both "
+    "nodes the password itself, as requirepass or masterauth. Release 2.0 cannot prove a password: upgrade "
+    "that node, or if this new node should join its cluster, send CLUSTER MEET to this node.",
     (NOT_LOCAL, True): f"Refusing the node at {{}}: this node is in protected mode. {_PROTECTED}",
     (NOT_LOCAL, False): f"The node at {{}} refuses this node, because it is in protected mode. {_PROTECTED}",
     (NEEDS_TLS, True): f"Refusing the node at {{}}: this node requires client certificates. {_TLS}",

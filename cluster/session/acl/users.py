@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Final
 
+from starling.cluster.session.acl.join_keys import JoinKeys, join_keys_in, join_keys_of
 from starling.cluster.session.acl.member import MEMBER, MemberLogin
 from starling.cluster.session.acl.rules import (
     SPACES,
@@ -37,6 +38,9 @@ class Users:
         self.all_channels = all_channels
         self._users: dict[bytes, User] = {}
         self.member = MemberLogin()
+        self.join_keys: JoinKeys = {}
+        """Those of the passwords that this node has seen, valid or not."""
+        self.learns_from_logins = False
         self._external_hash = b""
         """The hash of `requirepass` if that came from a file or the environment, else empty."""
         self._required = ""
@@ -61,7 +65,11 @@ class Users:
         if name == MEMBER and self.member.accepts(password, self.default):
             return self.member.user
         user = self._users.get(name)
-        return user if user is not None and user.accepts_password(password) else None
+        if user is None or not user.accepts_password(password):
+            return None
+        if self.learns_from_logins and user.needs_password and hash_of(password) not in self.join_keys:
+            self.join_keys |= join_keys_of([password])
+        return user
 
     def set(self, name: bytes, rules: Sequence[bytes]) -> None:
         """Creates or modifies a user, applying either all rules or none. Raises UserError."""
@@ -155,6 +163,7 @@ class Users:
                     raise UserError(
                         f"Error loading ACL rule '{as_text(rule)}' for the user named '{name}': {error}"
                     ) from error
+                self.join_keys |= join_keys_in([rule])
             self._put(draft)
         self._keep_external_password()
 
@@ -179,6 +188,7 @@ class Users:
             del self._users[name]
         for user in found:
             self._put(user)
+        self.join_keys |= found.join_keys
 
     def read(self, text: str, path: str) -> Iterator[str]:
         """Adds the users defined in an ACL file, and yields a message for each invalid line."""
@@ -218,6 +228,7 @@ class Users:
                 raise
             except RuleError as error:
                 raise RuleError(f"Error in applying operation '{as_text(rule)}': {error}") from error
+        self.join_keys |= join_keys_in(rules)
         self._put(draft)
 
     def lines(self) -> list[str]:

@@ -57,7 +57,7 @@ def test_fields_after_the_known_ones_are_ignored(message):
 
 def test_added_fields_are_not_written_while_they_have_their_defaults():
     assert len(encode(bus.RumorAcks(SENDER, 5, 1, 0, ()))) == HEADER_BYTES + 12
-    assert len(encode(bus.RumorAcks(SENDER, 5, 1, 0, (), 3, 0))) == HEADER_BYTES + 50
+    assert len(encode(bus.RumorAcks(SENDER, 5, 1, 0, (), 3, 0))) == HEADER_BYTES + 54
 
 
 def test_known_facts_are_read_around_an_unknown_one():

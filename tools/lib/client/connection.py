@@ -137,6 +137,8 @@ class Client:
         self.request_count = 0
         self.setup: Sequence[Sequence[Arg]] = ()
         self.identify = access.identify
+        self.password = ""
+        """The one with which it has last logged in."""
 
     @contextmanager
     def pinned(self) -> Iterator[None]:
@@ -319,6 +321,7 @@ class Client:
             connection.sendall(_pack(("AUTH", *login)))
             reply = self._reply(connection)
             if not (isinstance(reply, ServerError) and reply.code == "WRONGPASS"):
+                self.password = login[-1]
                 break
         # A server without a password rejects AUTH. Like redis-cli, continue in that case, so that one
         # --password option works for all nodes.

@@ -6,12 +6,12 @@ from starling.tools.lib.client.connection import Client, ServerError, config
 from starling.tools.lib.nodes.topology import view
 from starling.tools.lib.settings.copying import command_for
 from starling.tools.lib.settings.state import USER, parse_values, read_shared
-from starling.tools.lib.settings.values import is_open
+from starling.tools.lib.settings.values import accepts, is_open
 
 
 def _lacks_bus_secret(client: Client) -> bool:
-    """Whether this is known to be a Starling node with neither cluster-secret nor tls-cluster."""
-    return config(client, "cluster-secret") == "" and config(client, "tls-cluster") == "no"
+    """Whether this is known to be a Starling node with no cluster-secret."""
+    return config(client, "cluster-secret") == ""
 
 
 def needs_login(client: Client) -> bool:
@@ -22,7 +22,8 @@ def needs_login(client: Client) -> bool:
 def copy_shared_passwords(member: Client, new_node: Client) -> None:
     """Defines the shared users that have passwords on a blank node, as joining would.
 
-    A node that would serve the data without a login gets none.
+    They are hashes, which admit no node, so it also gets the password of this login. A node that would serve
+    the data without a login gets none.
     """
     try:
         shared = read_shared(member, "USER") if _lacks_bus_secret(member) else {}
@@ -35,7 +36,11 @@ def copy_shared_passwords(member: Client, new_node: Client) -> None:
         return
     # The default user comes last, because its rules may take this connection's permissions.
     keys = sorted(shared, key=lambda key: key[1] == "default")
-    requests = [command_for(*key, rules) for key in keys if " #" in (rules := shared[key] or "")]
+    requests = [
+        (*command_for(*key, rules), *[">" + member.password] * accepts(rules, member.password))
+        for key in keys
+        if " #" in (rules := shared[key] or "")
+    ]
     # As on any node that joins, the logins that were made without the cluster's password must end.
     new_node.pipeline(
         [("CLIENT", "KILL", "TYPE", kind) for kind in ("normal", "pubsub") if requests] + requests

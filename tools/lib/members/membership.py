@@ -66,6 +66,11 @@ def _join(
 ) -> None:
     host, port = resolve(client.address)
     bus_port = bus_port_of(client)
+    first = cluster.members[0]
+    # Release 2.0 cannot prove the password, so a new node accepts it only if it was asked to meet it.
+    if is_oldest_release(info(cluster.client(first), "server")):
+        address = resolve(first.listed if first.listed[0] else first.address)
+        when_loaded(partial(client.call, "CLUSTER", "MEET", *address, first.bus_port), report)
     # Send MEET from every node. One is normally enough, but after CLUSTER FORGET, Redis and release 2.0
     # ignore gossip about the node for a minute.
     for member in cluster.members:

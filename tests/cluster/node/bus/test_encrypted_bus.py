@@ -13,12 +13,8 @@ from tests.cluster.node.simulated import formed_cluster
 ONE, OTHER = "one" * 6, "other" * 4
 
 
-@pytest.mark.parametrize("secret", [ONE, ""])
-def test_messages_arrive_as_they_do_without_a_secret(secret: str) -> None:
-    """Also runs with an empty secret, which the cluster bus uses when `tls-cluster` is on and no
-    `cluster-secret` is set.
-    """
-    pair = BusPair((secret,), (secret,))
+def test_messages_arrive_encrypted() -> None:
+    pair = BusPair((ONE,), (ONE,))
     assert pair.send(probe(1)) == [(FIRST, probe(1))]
     assert count_links(pair.buses[0]) == 1
     assert pair.send(probe(2))[1:] == [(FIRST, probe(2))]

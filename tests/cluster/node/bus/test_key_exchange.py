@@ -4,6 +4,7 @@ import random
 
 import pytest
 
+from starling.cluster.core.effects import Address
 from starling.cluster.node.bus.key_exchange import KeyExchange, public_key_of
 from starling.protocol.gossip.envelope import (
     ADMITTED,
@@ -14,9 +15,13 @@ from starling.protocol.gossip.envelope import (
     AuthenticationFailed,
 )
 
+TO = Address("10.0.0.1", 17000)
+
 
 class Side:
     """One end of a link, which gives every peer the same verdict."""
+
+    has_old_members = False
 
     def __init__(self, name, hashes=(), verdict=ADMITTED, seed=0):
         self.private_key, self.hashes, self.verdict = name * 32, list(hashes), verdict
@@ -24,7 +29,7 @@ class Side:
         randbytes = random.Random(name[0] + 256 * seed).randbytes
         self.exchange = KeyExchange(self, name * 12, randbytes, "10.0.0.1", self.sent.append)
 
-    def password_hashes(self):
+    def provable(self):
         return self.hashes
 
     def judge(self, _applicant):
@@ -36,7 +41,7 @@ class Side:
 
 
 def shake(opener, acceptor, change=lambda _number, data: data):
-    opener.exchange.open(17000)
+    opener.exchange.open(17000, TO)
     acceptor.exchange.accept(change(0, opener.sent[0]))
     opener.receive(change(1, acceptor.sent[0]))
     acceptor.receive(change(2, opener.sent[1]))
@@ -48,8 +53,8 @@ def test_both_sides_learn_the_same_keys_and_their_common_passwords():
     shake(opener, acceptor)
     (of_acceptor, keys), (of_opener, other_keys) = opener.outcome.agreed, acceptor.outcome.agreed
     assert keys == other_keys
-    assert of_opener == (b"a" * 12, public_key_of(opener.private_key), "10.0.0.1", (b"two",), False)
-    assert of_acceptor == (b"b" * 12, public_key_of(acceptor.private_key), "10.0.0.1", (b"two",), True)
+    assert of_opener == (b"a" * 12, public_key_of(opener.private_key), "10.0.0.1", (b"two",), None, False)
+    assert of_acceptor == (b"b" * 12, public_key_of(acceptor.private_key), "10.0.0.1", (b"two",), TO, False)
 
 
 def test_the_acceptor_proves_no_password_that_the_opener_lacks():

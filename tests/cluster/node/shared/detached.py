@@ -11,6 +11,7 @@ import pytest
 
 from starling.cluster.core.data.shared_content import EMPTY, Header
 from starling.cluster.core.data.shared_io import EditShared, SharedAnswered, SharedChanged
+from starling.cluster.core.state.member_keys import MemberKeys
 from starling.cluster.engine.engine import Engine
 from starling.cluster.node.access.saving import ConfigSaver
 from starling.cluster.node.access.stored_changes import StoredChanges
@@ -69,7 +70,7 @@ class _Core:
             store=SimpleNamespace(staged=EMPTY),
             unstored=SimpleNamespace(entries={}, names=[], next_serial=lambda _key, unix_ms: unix_ms),
         )
-        self.primary_ids = (node_id,)
+        self.primary_ids, self.member_keys = (node_id,), MemberKeys(outbox=None)
         self.management = SimpleNamespace(is_managed=True)
         self.local_copy = SimpleNamespace(is_comparing_data=False)
 

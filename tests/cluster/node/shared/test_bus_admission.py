@@ -1,4 +1,4 @@
-"""Tests for who can use a cluster bus that has neither cluster-secret nor tls-cluster."""
+"""Tests for who can use a cluster bus that has no cluster-secret."""
 
 import re
 from hashlib import sha256
@@ -60,9 +60,9 @@ def with_passwords(*passwords):
     return cluster
 
 
-def created(password="pw", count=3):
+def created(password="pw", count=3, **settings):
     """Forms a cluster as `redis-cli --cluster create` does."""
-    cluster = Cluster(1, count, **FAST, **login(password))
+    cluster = Cluster(1, count, **FAST, **login(password), **settings)
     for index, host in enumerate(cluster.hosts):
         first, last = 16384 * index // count, 16384 * (index + 1) // count - 1
         call(cluster, host, password, f"CLUSTER ADDSLOTSRANGE {first} {last}")
@@ -79,9 +79,14 @@ def takes_plaintext(cluster, host, sender_id):
     return host.node.cluster.bus.stats.kind_bytes_received[Probe.kind] > before
 
 
+with_and_without_tls = pytest.mark.parametrize("tls", ["no", "yes"])
+"""The simulated network accepts every certificate."""
+
+
+@with_and_without_tls
 @pytest.mark.parametrize("password", ["", "wrong"])
-def test_a_node_without_the_password_cannot_join_in_either_direction(password):
-    cluster = created()
+def test_a_node_without_the_password_cannot_join_in_either_direction(password, tls):
+    cluster = created(tls_cluster=tls)
     member, outsider = cluster.hosts[0], add(cluster, **login(password))
     assert not meet(cluster, outsider, member, password)
     assert not meet(cluster, member, outsider, "pw")
@@ -99,12 +104,33 @@ def test_a_blank_node_accepts_its_masterauth_only_from_a_node_that_it_has_contac
     assert meet(cluster, host, cluster.hosts[0], "own")
 
 
-def test_a_password_hash_in_an_acl_file_is_enough():
-    cluster = created()
+def with_acl_file(cluster, rule):
     host = add(cluster, **login(""))
-    host.disk.contents["users.acl"] = f"user default on #{sha256(b'pw').hexdigest()} +@all\n".encode()
+    host.disk.contents["users.acl"] = f"user default on {rule} +@all\n".encode()
     restart(host, aclfile="users.acl")
-    assert meet(cluster, host, cluster.hosts[0], "pw")
+    return host
+
+
+@with_and_without_tls
+@pytest.mark.parametrize("password", ["pw", "long" * 20])
+def test_a_hash_admits_no_node_in_either_direction(password, tls):
+    cluster = created(password, tls_cluster=tls)
+    member, blank = cluster.hosts[0], add(cluster)
+    host = with_acl_file(cluster, "#" + sha256(password.encode()).hexdigest())
+    for other in (member, blank):
+        assert not meet(cluster, host, other, password)
+        assert not meet(cluster, other, host, password)
+    assert logged(member, "hash or a certificate admits no node")
+    assert not host.node.cluster.bus.stats.kind_bytes_received
+    assert meet(cluster, with_acl_file(cluster, ">" + password), member, password)
+
+
+def test_a_certificate_is_enough_without_a_password_and_its_node_stays_a_member():
+    cluster = created("", tls_cluster="yes", protected_mode="no")
+    host = add(cluster, protected_mode="yes")
+    assert meet(cluster, cluster.hosts[0], host)
+    for each, password in zip(cluster.hosts, "abcd", strict=True):
+        restart(each, **login(password))
     assert_whole(cluster, cluster.hosts)
 
 
@@ -224,7 +250,7 @@ def stop_as_1_4(cluster):
     crash_all(cluster.hosts)
     for host in cluster.hosts:
         files = host.disk.contents
-        files["nodes.conf"] = re.sub(rb" busKeys \S+", b"", files["nodes.conf"])
+        files["nodes.conf"] = re.sub(rb" (busKeys|joinKeys) \S+", b"", files["nodes.conf"])
         for name in ("nodes.conf.key", "nodes.conf.recent"):
             files.pop(name, None)
 

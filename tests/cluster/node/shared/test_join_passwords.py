@@ -100,7 +100,7 @@ def test_a_removed_member_joins_again_with_the_password_in_its_files():
     assert core_of(cluster.hosts[0]).members.get(id_of(spare))
 
 
-def test_the_users_that_can_copy_the_data_admit_a_node_also_by_their_hash():
+def test_the_users_that_can_copy_the_data_admit_a_node_by_a_password_that_a_member_has_seen():
     cluster = unsharded()
     admin = f"admin on #{sha256(b'admin').hexdigest()} +@all"
     for rules in (admin, "sync on >sync +psync", "app on >app +@read", "gone off >gone +@all", "default off"):
@@ -108,7 +108,33 @@ def test_the_users_that_can_copy_the_data_admit_a_node_also_by_their_hash():
     hosts = [add(cluster, masteruser=name, masterauth=name) for name in ("sync", "app", "gone", "")]
     hosts[3].disk.contents["users.acl"] = f"user default off\nuser {admin}\n".encode()
     restart(hosts[3], aclfile="users.acl")
-    assert joined(cluster, *hosts) == [True, False, False, True]
+    hosts.append(add(cluster, masteruser="admin", masterauth="admin"))
+    assert joined(cluster, *hosts) == [True, False, False, False, False]
+    assert logged(cluster.hosts[0], "Give both nodes the password itself")
+    assert cluster.client(cluster.hosts[1].host).call("AUTH", "admin", "admin") == b"OK"
+    assert joined(cluster, *hosts) == [True, False, False, False, True]
+    assert all(id_of(hosts[4]) in core_of(host).member_keys.by_id for host in cluster.hosts[:3])
+
+
+def test_a_password_that_one_member_has_seen_outlasts_a_rolling_restart():
+    cluster = unsharded()
+    call(cluster, "", "CLUSTER SHARED ACL SETUSER default >pw")
+    for host in cluster.hosts:
+        joined(cluster)
+        restart(host)
+    assert joined(cluster, new := add(cluster, "pw"), after_ms=5000) == [True]
+    assert all(id_of(new) in core_of(host).member_keys.by_id for host in cluster.hosts[:3])
+
+
+@pytest.mark.parametrize("tls", ["no", "yes"])
+@pytest.mark.parametrize("choose", [min, max], ids=["founder", "other"])
+def test_a_seed_with_only_the_hash_founds_no_cluster_with_the_others(choose, tls):
+    cluster = blank_nodes(3, tls_cluster=tls, **login("pw"))
+    seed = choose(cluster.hosts, key=id_of)
+    seed.disk.contents["users.acl"] = f"user default on #{sha256(b'pw').hexdigest()} +@all\n".encode()
+    restart(seed, aclfile="users.acl", **login(""))
+    assert joined(cluster, seed, after_ms=6000) == [False]
+    assert not seed.node.server.users.join_keys
 
 
 def test_a_cluster_is_founded_without_the_nodes_that_lack_its_password():
