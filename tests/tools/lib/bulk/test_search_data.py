@@ -168,7 +168,7 @@ def test_import(launch_redisearch, unsharded, tmp_path, starling, before):  # no
         changes = "FT.DROPINDEX gone DD", ON_JSON, "FT.ALIASADD y i", shapes.replace("shapes", "lateshapes")
         before("CLUSTER IMPORTAPPLY", lambda: source.run(*changes))
         output = run("--yes", "--skip-unsupported")
-        assert "verified 2 keys" in output and "would refuse" not in output
+        assert "verified 2 keys" in output and "would refuse" not in output.replace("refuse 0 requests", "")
         assert "skipping `FT.CREATE shapes" in output and "skipping `FT.CREATE lateshapes" in output
         assert sorted(target.run("FT._LIST")) == [b"i", b"j"]
         assert [target.run(f"FT.SEARCH {alias} * LIMIT 0 0") for alias in ("x", "12", "y")] == [[2]] * 3
