@@ -38,7 +38,7 @@ def mistake_in_flag(name: str, values: list[str]) -> str:
     args = [name, *values]
     what = _stray(args) or ("a comment" if _has_comment(args) else "")
     flag = f"--{name}" if option else "A flag"
-    remedy = """Remove it. If it is meant, pass the flag as one argument: '--NAME "VALUE"'."""
+    remedy = """Remove it. If it is meant, quote it in a config file, or in one argument: '--NAME "VALUE"'."""
     return f"{flag} on the command line has {what}. {remedy}" if what else ""
 
 
