@@ -5,6 +5,8 @@ from hashlib import sha256
 import pytest
 
 from starling.cluster.node.monitoring.readiness import why_not_ready
+from starling.cluster.session.acl.member import MEMBER, _masked
+from starling.cluster.session.acl.user import hash_of
 from starling.tools.sim.nodes.cluster import PORT, SimCluster, SimHost
 from tests.cluster.node.simulated import config_set, crash_all, formed_cluster, logged, restart, start_all
 from tests.support.managed import SEEDS, blank_nodes, core_of, id_of, stable_cluster, wait_stable
@@ -192,3 +194,15 @@ def test_a_cluster_without_an_administrator_asks_for_the_password_of_another_use
     for rules in ("app on >pw +@all -@admin", "default off"):
         call(cluster, "", f"CLUSTER SHARED ACL SETUSER {rules}")
     assert joined(cluster, add(cluster), add(cluster, "pw")) == [False, True]
+
+
+@pytest.mark.parametrize("is_shared", [False, True])
+def test_a_hash_does_not_log_in_as_a_member(is_shared):
+    cluster = unsharded(requirepass="pw")
+    if is_shared:
+        call(cluster, "pw", "CLUSTER SHARED ACL SETUSER default >other")
+    host, hashed = cluster.hosts[0], hash_of(b"pw")
+    client = cluster.client(host.host)
+    masked = (_masked((each + b"\x80").ljust(64, b"\0"), hashed) for each in (b"", hashed))
+    assert all(client.call("AUTH", MEMBER, each).startswith(b"WRONGPASS") for each in (hashed, *masked))
+    assert client.call(*host.node.server.users.member.request_for(host.node.server.options)) == b"OK"
