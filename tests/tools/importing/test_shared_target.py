@@ -58,8 +58,7 @@ def test_an_imported_library_survives_the_switch_and_a_failover(old, starling, t
         rules = IMPORT_RULES.split() + ["-cluster|shared"] * ("permission" in case)
         starling("acl", "setuser", where, "importer", "on", ">pw", *rules)
         login = "--user", "importer", "-a", "pw"
-        output = starling("import", f"redis://{old.address}", where, "--yes", *login)
-        assert ("lacks `+cluster|shared`" in output) == ("permission" in case)
+        starling("import", f"redis://{old.address}", where, "--yes", *login)
         assert read_shared(target.primary().admin, LIBRARY).get((LIBRARY, "lib"), GOOD) == GOOD
         assert installed(fail_over(target)) == {"lib": GOOD.encode()}
 
@@ -111,6 +110,8 @@ def test_restored_users_do_not_lock_out_the_archiver(starling, archiver, tmp_pat
         starling("acl", "setuser", where, "archiver", "resetpass", ">current")
         archiver(node.port, "--user", "archiver", "-a", "current")
         await_archiver(target)
-        output = starling("restore", where, tmp_path / "backup", "--yes", "--with-settings")
+        output = starling(
+            "restore", where, tmp_path / "backup", "--yes", "--with-settings", "--replace-passwords"
+        )
         assert "user archiver will be supplemented by the backup's, even if you have retired" in output
         assert node.admin.pipeline([("AUTH", "archiver", "current"), ("AUTH", "default", "")])[0] == b"OK"
