@@ -8,7 +8,6 @@ import redis
 from starling.tools.lib.local.node_dir import running_nodes
 from starling.tools.lib.local.ports import free_port
 from tests.cluster.node.shared.cluster import library
-from tests.support.waiting import until
 from tests.tools.up.local_nodes import QUICK, kill
 
 pytestmark = pytest.mark.slow

@@ -25,7 +25,7 @@ from starling.tools.lib.console.units import counted
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.nodes.standalone import member_address
 from starling.tools.lib.settings.durability import CACHE_SETTINGS
-from starling.tools.lib.settings.rewriting import rewrite_obstacle, save_config
+from starling.tools.lib.settings.rewriting import NO_CONFIG_FILE, rewrite_obstacle, save_config
 from starling.tools.lib.settings.servers import Servers
 from starling.tools.lib.settings.state import (
     DIRECTIVE,
@@ -226,6 +226,7 @@ class Changes:
                 if has_acl_file := changes_users and config(client, "aclfile"):
                     client.call("ACL", "SAVE")
                 needs_rewrite = command[0] == "CONFIG" or not has_acl_file
+                needs_rewrite &= client not in lasting or self._obstacles[client] != NO_CONFIG_FILE
                 if needs_rewrite and (
                     reason := self._obstacles[client] or save_config(client, is_forced=True)
                 ):

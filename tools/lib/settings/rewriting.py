@@ -14,6 +14,7 @@ from pathlib import Path
 from starling.tools.lib.client.connection import Client, ServerError, config, info, is_loopback
 from starling.tools.lib.settings.state import read_settings
 
+NO_CONFIG_FILE = "it has no config file"
 _BUILT_IN_MODULES = {"vectorset", "lua"}
 _FILE_BYTES_MAX = 16 << 20
 _INCLUDE = re.compile(rb"(?im)^[ \t]*include\s")
@@ -29,7 +30,7 @@ def rewrite_obstacle(client: Client, *, is_forced: bool = False, is_requested: b
     try:
         server = info(client, "server")
         if not server.get("config_file"):
-            return "it has no config file"
+            return NO_CONFIG_FILE
         copied = "" if is_forced else _copied_lines(client, server, is_requested=is_requested)
     except ServerError as error:
         if error.code not in ("NOPERM", "ERR"):  # ACL may be disabled by rename-command.

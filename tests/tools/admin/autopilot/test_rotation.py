@@ -40,7 +40,7 @@ def test_without_shared_state_replicas_get_the_new_password_too(starling, rotate
     ):
         assert error in starling(cluster, rotate + suffix).err
     assert accepted(cluster) == {(OLD,)}
-    assert "will not inherit" in starling(cluster, rotate).out
+    assert "WARNING" not in starling(cluster, rotate).out
     assert accepted(cluster) == {(OLD, NEW)}
     assert {host.node.options.masterauth for host in cluster.hosts} == {NEW}
     starling(cluster, f"{rotate} --retire", code=0)

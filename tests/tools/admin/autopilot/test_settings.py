@@ -114,8 +114,8 @@ def test_a_self_managing_cluster_shares_the_changes(starling):
     assert "maxmemory-policy allkeys-lru  # shared" in starling(cluster, f"config get {FIRST}").out
     same = starling(cluster, f"config diff {FIRST}")
     assert (same.code, "maxmemory is shared, which overrides a file or flag" in same.out) == (0, True)
-    starling(cluster, f"call {FIRST} ACL SETUSER app off", code=0)
-    assert "user app was changed locally" in starling(cluster, f"status {FIRST}").out
+    starling(cluster, f"call {FIRST} CONFIG SET maxmemory 5gb", code=0)
+    assert "maxmemory was changed locally" in starling(cluster, f"status {FIRST}").out
     for line in (
         "config unset {} maxmemory",
         "acl deluser {} app",
@@ -137,7 +137,7 @@ def test_without_a_majority_nothing_goes_node_by_node(starling):
 def test_unset_and_deluser_warn_of_what_the_nodes_have_on_their_own(starling):
     cluster = stable_cluster(3)
     odd = cluster.hosts[1]
-    odd.call("ACL", "SETUSER", "rescue")
+    odd.node.server.users.set(b"rescue", [])  # As a line in its files would.
     assert "did not know 1 name" in starling(cluster, f"acl deluser {FIRST} rescue").out
     assert odd.call("ACL", "USERS") == [b"default"]
     odd.call("CONFIG", "SET", "timeout", "70")

@@ -25,6 +25,14 @@ def console(starling):
     return lambda *lines, **settings: Console(starling, Configured(*lines, **settings))
 
 
+def undo_by_hand(tool, code, *edit):
+    """No command keeps what is in force against an edit, because a node refuses to overwrite that."""
+    kept = [each for each in tool.findings()[code]["remedies"] if each["action"].startswith("To keep")]
+    assert [each["command"] for each in kept] in ([""], [None])
+    tool.cluster.edit(*edit)
+    assert tool.findings() == {}
+
+
 def test_other_spellings_and_overridden_lines_are_no_difference(console):
     lines = ("maxmemory 1073741824", "replica-priority 5", "save 60 5 900 1", "notify-keyspace-events KEA")
     tool = console(*lines, "user app on >A >B ~a ~b +get +set", flags=("--timeout", "70"))
@@ -39,6 +47,7 @@ def test_other_spellings_and_overridden_lines_are_no_difference(console):
     ):
         tool.cluster.edit(start, rest)
     assert tool.run("config diff {} --files").startswith("[OK]")
+    tool.cluster.roll()
     tool.run("call {} CONFIG REWRITE")
     assert tool.findings() == {}
 
@@ -66,7 +75,10 @@ def test_a_directive_can_be_settled_either_way(console, command, edit, code, nam
     before = tool.cluster.values(name)
     assert ("[OK]" in tool.run("config diff {}")) == (code == "set-by-command")
     assert code in tool.run("config diff {} --files", code=1)
-    tool.cure(code, keeps=keeps)
+    if edit and keeps:
+        undo_by_hand(tool, code, edit[0], before[0] or '""')
+    else:
+        tool.cure(code, keeps=keeps)
     assert tool.cluster.values(name) == (before if keeps else [configured] * 3)
 
 
@@ -80,21 +92,23 @@ def test_a_user_can_be_settled_either_way(console, rules, valid, file, is_shared
     if is_shared:
         tool.run("acl setuser {} app on")
     tool.cluster.edit("user app ", rules, file)
-    tool.cure("files-differ" if rules else "user-not-in-files", keeps=keeps)
+    code = "files-differ" if rules else "user-not-in-files"
+    if keeps:
+        undo_by_hand(tool, code, "user app ", APP.removeprefix("user app "), file)
+    else:
+        tool.cure(code)
     assert tool.cluster.valid("app") == ["A" if keeps else valid] * 3
 
 
-def test_a_rotated_user_that_was_removed_from_all_files_is_reported_after_restarts(console):
+def test_a_rotated_user_that_was_removed_from_all_files_is_reported_until_it_is_gone(console):
     tool = console(acl=[APP])
     tool.run("acl setuser {} app resetpass >B")
     tool.cluster.edit("user app ", None, ACL)
-    tool.cluster.roll()
-    assert tool.cluster.valid("app") == ["B"] * 3
     for output in map(tool.run, ("check {}", "config diff {}", "status {} --check")):
         assert "its line was removed" in output
         assert f"starling acl deluser --user admin --askpass {ENTRY} app" in output
-    tool.cure("user-not-in-files")
-    assert tool.cluster.valid("app") == [""] * 3
+    tool.cluster.roll()
+    assert (tool.cluster.valid("app"), tool.findings()) == ([""] * 3, {})
 
 
 @pytest.mark.parametrize("command", ["", "call {} ACL SETUSER default >C", "config set {} requirepass C"])
@@ -143,9 +157,10 @@ def test_nodes_without_files_are_quiet(starling):
 def test_drift_between_nodes_ends_with_its_command(console, monkeypatch):
     tool = console("timeout 70", APP)
     cluster, odd = tool.cluster, tool.cluster.hosts[1]
-    for request in ("CONFIG SET timeout 80", "ACL SETUSER app +set"):
-        cluster.do(request, odd)
-        tool.cure("settings-differ")
+    cluster.do("CONFIG SET timeout 80", odd)
+    tool.cure("settings-differ")
+    odd.node.server.users.set(b"app", [b"+set"])
+    tool.cure("settings-differ")
     tool.run("call {} CONFIG SET timeout 80")
     cluster.edit("timeout ", "80")
     tool.cure("setting-changed-locally")
@@ -248,9 +263,9 @@ def test_applying_one_users_edit_keeps_the_password_and_the_other_users(console)
     assert [tool.cluster.valid(name)[0] for name in ("app", "default", "other")] == ["B", "C", "D"]
 
 
-def test_a_user_that_a_command_has_added_can_be_kept(console):
+def test_a_user_that_only_one_node_has_can_be_kept(console):
     tool = console(acl=[APP])
-    tool.cluster.do("ACL SETUSER other on >B", tool.cluster.hosts[0])
+    tool.cluster.hosts[0].node.server.users.set(b"other", [b"on", b">B"])
     for code in ("settings-differ", "user-not-in-files"):
         _decide, keep, delete = tool.findings()[code]["remedies"]
         assert "locks out" in delete["action"]
@@ -304,7 +319,7 @@ def test_a_remedy_that_changes_the_login_of_replicas_says_so(console, edit, warn
 def test_the_operator_chooses_between_the_nodes_versions_of_a_user(console, change, user, valid):
     tool = console(APP)
     odd = tool.cluster.hosts[1]
-    tool.cluster.do(f"ACL SETUSER {change}", odd)
+    odd.node.server.users.set(user.encode(), change.encode().split()[1:])
     decide, *choices = tool.findings()["settings-differ"]["remedies"]
     assert not decide["command"]
     assert ["who can connect" in each["action"] for each in choices] == [True, True]

@@ -79,7 +79,8 @@ def test_a_saved_line_overrides_the_password_file_only_until_that_is_current(sta
     for password in "AB":
         cluster.edit("", password, "secret")
         tool.run("call {} ACL SAVE")
-        assert any("#" in line for line in cluster.lines(cluster.hosts[0], ACL)) == (password == "A")
+        has_password = any("#" in line or ">" in line for line in cluster.lines(cluster.hosts[0], ACL))
+        assert has_password == (password == "A")
 
 
 @pytest.mark.parametrize("rules", ["off nopass", "off >C"])

@@ -26,7 +26,8 @@ def test_only_one_founder_needs_the_port():
 
 def test_an_entry_node_without_a_password_gives_no_access_to_an_owner_with_one():
     cluster = Routed()
-    cluster.shards[1].call("CONFIG", "SET", "requirepass", "theirs")
+    cluster.shards[1].node.server.users.require_password("theirs")  # As its own files would.
+    cluster.shards[1].node.server.acl_changed()
     (reply,) = ask(cluster.plain(), f"INCR {cluster.shard_keys()[1]}")
     assert b"needs a password on the key's node" in reply
 
@@ -61,10 +62,11 @@ def test_a_removed_member_loses_its_streams():
 def test_an_owner_refuses_a_user_that_only_it_has_disabled(cluster):
     (entry, owner, _), key, client = cluster.shards, cluster.shard_keys()[1], cluster.plain()
     for host, state in ((entry, "on"), (owner, "off")):
-        assert host.call("ACL", "SETUSER", "local", state, "nopass", "~*", "+@all") == b"OK"
+        host.node.server.users.define(b"local", f"{state} nopass ~* +@all".encode())
     assert b"disabled" in ask(client, "AUTH local any", f"SET {key} 1")[1]
     # As in Redis, a login outlasts the disabling of its user.
-    entry.call("ACL", "SETUSER", "local", "off")
+    entry.node.server.users.set(b"local", [b"off"])
+    entry.node.server.acl_changed()
     assert client.call("EXISTS", key) == 0
 
 
