@@ -51,7 +51,7 @@ def test_an_in_sync_set_that_too_few_voters_can_save(starling):
     dead.crash()
     cluster.send(cluster.primary.host, "SET", "k", "x")
     cluster.simulation.run_for(5 * TIMEOUT_MS)
-    assert "NOREPLICAS" in str(cluster.primary.call("SET", "k", "x"))
+    assert "UNCERTAIN" in str(cluster.primary.call("SET", "k", "x"))
     operator.sees("no-majority", f"{at(sick)} cannot write nodes.conf", f"{at(dead)} is down")
     sick.disk.fault = None
     operator.sees_gone("no-majority")

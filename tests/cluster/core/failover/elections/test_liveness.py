@@ -173,7 +173,7 @@ def test_a_replaced_primary_waits_for_a_successor_that_has_died_while_it_was_awa
     assert shard.replica.call("LLEN", KEY) == 3  # This read waits for the first in-sync set.
     shard.run(3 * TIMEOUT_MS)
     assert shard.replica.call("LRANGE", KEY, "0", "-1") == shard.written
-    assert is_error(shard.replica.call("RPUSH", KEY, "x"), b"UNCERTAIN")
+    assert is_error(shard.replica.call("RPUSH", KEY, "x"), b"NOREPLICAS")
     shard.replica.crash()
     shard.run(TIMEOUT_MS)
     shard.primary.world.resume()
