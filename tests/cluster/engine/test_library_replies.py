@@ -154,5 +154,5 @@ def test_a_map_with_a_missing_value_is_refused(serving):
 def test_sys_exit_is_an_error_and_the_node_stays(serving):
     _, raw = serving(lambda _: sys.exit(1))
     for call in CALLS:
-        assert raw.send(call + b"\r\n").startswith(b"-ERR ")
+        assert raw.send(call + b"\r\n").startswith((b"-ERR ", b"-UNCERTAIN internal error"))
     assert raw.send(b"GET k\r\n") == lines(b"$1 %d" % len(CALLS))

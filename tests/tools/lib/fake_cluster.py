@@ -329,6 +329,8 @@ class FakeClient(Client):
         }
         return "".join(f"{name}:{value}\r\n" for name, value in fields.items()).encode()
 
+    _info_server = _info
+
     def _info_replication(self, node: FakeNode, args: list[str]) -> bytes:
         replicas = [other.port for other in self._fake.nodes.values() if other.primary_id == node.id]
         lines = [f"slave{at}:ip={HOST},port={port},state=online" for at, port in enumerate(replicas)]

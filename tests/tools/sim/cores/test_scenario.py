@@ -79,5 +79,5 @@ def test_invalid_line_is_reported_with_file_and_line_number(path: Path) -> None:
     with pytest.raises(ScriptError, match=f"^{path}:4: kill: no such node: n9$"):
         play(path)
     path.write_bytes(b"load 3 3\nkill \xff\n")
-    with pytest.raises(ScriptError, match=f"^{path}:2: kill: no such node: ÿ$"):
+    with pytest.raises(ScriptError, match=f"^{path}: line 2 is not UTF-8"):
         play(path)
