@@ -28,7 +28,9 @@ def in_decimal(function: Callable[[float, float], float], first: float, second: 
     result = function(first, second)
     if first % 1 == second % 1 == 0 or function not in _OPERATIONS or not isfinite(result):
         return result
-    return float(_OPERATIONS[function](_decimal(first), _decimal(second)))
+    decimal = float(_OPERATIONS[function](_decimal(first), _decimal(second)))
+    # An operand such as 1/3 stands for no decimal. Its binary result may be the exact one, and so shorter.
+    return result if result != decimal and len(repr(result)) < len(repr(decimal)) else decimal
 
 
 def _decimal(number: float) -> Decimal:

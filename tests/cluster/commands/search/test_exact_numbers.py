@@ -48,6 +48,22 @@ def test_a_reducer_is_exact(local, monkeypatch, documents_per_group, function, n
     assert reduced(local.call, function) == result
 
 
+@pytest.mark.parametrize(
+    ("expression", "result"),
+    [
+        ("floor(1/3*3)", b"1"),
+        ("ceil(100/3*3)", b"100"),
+        ("1/3+1/3+1/3", b"1"),
+        ("1700000000.123456-1700000000.1", b"0.023456"),
+        ("floor(0.29*100)", b"29"),
+    ],
+)
+def test_decimal_arithmetic_adds_no_error_of_its_own(local, expression, result):
+    local.call("FT.CREATE", "i", "SCHEMA", "n", "NUMERIC")
+    local.call("HSET", "k", "n", 1)
+    assert local.call("FT.AGGREGATE", "i", "*", "APPLY", expression, "AS", "x")[1] == [b"x", result]
+
+
 @pytest.mark.slow
 def test_sums_of_prices_are_exact_across_shards():
     both, rng = Both("2"), Random(0)
