@@ -13,7 +13,7 @@ from starling.tools.lib.client.connection import info
 from starling.tools.lib.local.cluster import HOST
 from starling.tools.lib.local.ports import free_port
 from starling.tools.lib.local.tls import tls_files
-from tests.e2e.mixed import MixedCluster
+from tests.e2e.mixed import MixedCluster, MixedUnshardedCluster
 from tests.support import releases
 from tests.support.server_process import STARLING, command_of
 from tests.support.waiting import until
@@ -115,11 +115,8 @@ def test_claiming_to_run_release_2_0_admits_no_node_once_all_are_upgraded(nodes)
     wait_until_whole(members)
 
 
-def test_a_new_node_joins_release_2_0_only_by_its_own_meet_or_through_an_upgraded_member(nodes):
+def test_a_new_node_accepts_release_2_0_only_at_a_seed_by_its_own_meet_or_through_an_upgraded_member(nodes):
     members = nodes.old_cluster()
-    new = nodes.start(f"{PASSWORD}cluster-seeds {HOST}:{members[0].port}@{members[0].bus_port}\n")
-    new.wait_for_log("send CLUSTER MEET to this node")
-    assert b"cluster_known_nodes:1\r" in new.do("CLUSTER", "INFO")
     meet(members[0], new := nodes.start())
     new.wait_for_log("send CLUSTER MEET to this node")
     meet(new, members[0])
@@ -128,6 +125,24 @@ def test_a_new_node_joins_release_2_0_only_by_its_own_meet_or_through_an_upgrade
     wait_until_whole(members := [*members, later])
     restart(later)
     wait_until_whole(members)
+
+
+@pytest.mark.parametrize("tls", [False, True], ids=["plain", "tls"])
+def test_nodes_without_disks_keep_their_data_through_a_rolling_upgrade(tmp_path, monkeypatch, tls):
+    monkeypatch.setenv("REDISCLI_AUTH", "pw")
+    with MixedUnshardedCluster(tmp_path / "cluster", tls=tls, requirepass="pw", appendonly="no") as cluster:
+        primary, _ = cluster.wait_for_roles()
+        cluster.client(primary).call("SET", "key", "kept")
+        for port in cluster.remaining():
+            cluster.terminate(port)
+            folder = cluster.node_dir(port).folder
+            for file in (*folder.glob("nodes.conf*"), *folder.glob("*.rdb")):
+                file.unlink()
+            cluster.upgraded.add(port)
+            cluster.restart(port)
+            until("it to join", lambda port=port: cluster.info(port)["cluster_known_nodes"] != "1")
+            cluster.starling("status", f"{HOST}:{port}", "--wait", "--timeout", "180")
+        assert cluster.plain_call(primary, "GET", "key") == b"kept"
 
 
 def test_add_node_joins_a_cluster_of_2_0_that_has_a_password(launch, tmp_path):

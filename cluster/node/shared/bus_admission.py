@@ -9,7 +9,7 @@ presents is stored.
 
 Release 2.0 proves only a password's hash, and over TLS nothing. Anyone can claim to run it, so that counts
 only from a listed member, and only until all members have been upgraded. A new node learns that its cluster
-is in that state from a member that has proved the password, or from the operator's CLUSTER MEET.
+is in that state from a member that has proved the password, from a seed, or from its CLUSTER MEET.
 """
 
 from __future__ import annotations
@@ -140,9 +140,9 @@ class BusAdmission:
     def _is_old_member(self, applicant: Applicant) -> bool:
         """Whether release 2.0's rule applies to the peer."""
         if self._is_empty():
-            # Only the operator can have asked to meet a peer that has not been admitted yet.
-            met = ((each.host, each.bus_port) for each in self._core.peers.values() if each.handshake)
-            return applicant.dialed is not None and applicant.dialed[:2] in met
+            # It dials only where the operator or an admitted peer has pointed it. If it refused its seeds, a
+            # rolling upgrade of nodes without disks would destroy every copy of the data.
+            return applicant.dialed is not None
         is_listed = self._member_id(applicant.identity) not in ("", self._core.me.node_id)
         return is_listed and (self._keys.has_old_members or self._joins_old_members)
 

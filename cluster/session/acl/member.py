@@ -2,7 +2,7 @@
 
 With shared state, it is independent of the operator's users and passwords, so no change of those can separate
 the members. Until then, a node without `masterauth` logs in with its `requirepass`, encrypted with a key from
-that password's hash. A server that has taken over a member's address cannot read it, and a hash from ACL LIST
+that password's hash. A server that has taken over a member's address needs that hash to read it, and the hash
 is not enough to forge it.
 """
 
