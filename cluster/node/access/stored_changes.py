@@ -63,7 +63,8 @@ class StoredChanges:
         self._evaluated: tuple[Configuration, Mapping[Key, bytes]] | None = None
         self._is_reading = False
         self._first = server.options.dir, self._name()
-        self._has_snapshot = False
+        self._has_data_files = False
+        """It stays true when CONFIG SET turns the files off, because a restart may still load them."""
         self.snapshot_written()
         self._file = ChangeFile(world, log, self._load(), self._paths)
 
@@ -76,7 +77,8 @@ class StoredChanges:
     def _paths(self) -> list[str]:
         """After CONFIG SET of `dir` or `dbfilename`, the next start may use either place."""
         options, (first_dir, first_name) = self._server.options, self._first
-        if not (options.cluster_enabled or options.appendonly or options.save or self._has_snapshot):
+        self._has_data_files |= bool(options.cluster_enabled or options.appendonly or options.save)
+        if not self._has_data_files:
             return []
         is_relative = options.dir != first_dir and not first_name.startswith("/")
         return [*dict.fromkeys((f"{first_dir}/{first_name}" if is_relative else first_name, self._name()))]
@@ -99,7 +101,7 @@ class StoredChanges:
         if not self._paths():
             with suppress(OSError):
                 exists = self._world.files.size_bytes(self._server.options.dbfilename) is not None
-                self._has_snapshot = exists and self._may_write()
+                self._has_data_files = exists and self._may_write()
 
     # Called by the node
 

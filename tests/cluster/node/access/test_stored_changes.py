@@ -154,3 +154,11 @@ def test_a_standalone_node_keeps_its_password_in_cluster_mode():
     send(single.connect(), "CONFIG SET requirepass A")
     single.restart(cluster_enabled="yes")
     assert valid(single, "default") == "A"
+
+
+def test_a_change_is_stored_while_the_data_files_are_turned_off():
+    single = durable(user="app on >A")
+    requests = 'CONFIG SET appendonly no save ""', "ACL DELUSER app"
+    assert send(single.connect(), "SET k v", *requests, wait_ms=500) == OK * 2 + b":1\r\n"
+    single.restart()
+    assert (single.node.server.stored_count(), valid(single)) == (1, "")
