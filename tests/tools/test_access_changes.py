@@ -8,6 +8,7 @@ import redis
 from starling.tools.lib.local.node_dir import running_nodes
 from starling.tools.lib.local.ports import free_port
 from tests.cluster.node.shared.cluster import library
+from tests.support.waiting import until
 from tests.tools.up.local_nodes import QUICK, kill
 
 pytestmark = pytest.mark.slow
@@ -159,3 +160,39 @@ def test_requirepass_applies_if_the_acl_file_has_no_default_user(launch, tmp_pat
     assert valid(server.port) == "B"
     server.run("AUTH B", "ACL LOAD")
     assert valid(server.port) == "B"
+
+
+def test_a_new_node_gets_what_has_changed_since_the_autopilot_was_turned_off(up, starling, launch):
+    port = up()
+    where, ports = f"{HOST}:{port}", range(port, port + 3)
+    seeds = " ".join(f"{HOST}:{each}" for each in ports)
+
+    def sharing():
+        return {b"" in call(each, "CLUSTER", "SHARED", "STATUS") for each in ports}
+
+    def manage(shards):
+        for each in ports:
+            call(
+                each, "CONFIG", "SET", "cluster-seeds", seeds, "cluster-shards", shards, "cluster-replicas", 0
+            )
+        until("the switch", lambda: sharing() == {bool(shards)})
+
+    manage(3)
+    starling("status", where, "--wait")
+    for name in ("gone", "rotated"):
+        starling("acl", "setuser", where, name, "on", ">A", "+ping")
+        call(port, "FUNCTION", "LOAD", library(1, name, name))
+    manage(0)
+    for each in ports:
+        call(each, "FUNCTION", "DELETE", "gone")
+        call(each, "FUNCTION", "LOAD", "REPLACE", library(2, "rotated", "rotated"))
+    starling("config", "set", where, "requirepass", "A")
+    starling("acl", "deluser", where, "gone", "-a", "A")
+    starling("acl", "setuser", where, "rotated", "resetpass", ">B", "-a", "A")
+    new = launch("starling", "--cluster-enabled", "yes", real_defaults=True)
+    starling("add-node", new.address, where, "-a", "A")
+    for _ in range(2):
+        assert [valid(new.port, name) for name in ("default", "gone", "rotated")] == ["A", "", "B"]
+        listed = call(new.port, "FUNCTION", "LIST", "WITHCODE", login=(None, "A"))
+        assert [each[-1] for each in listed] == [library(2, "rotated", "rotated")]
+        restart(new)

@@ -14,7 +14,7 @@ from starling.tools.lib.local.node_dir import NodeDir
 from starling.tools.lib.local.options import INPUT_FILES
 from starling.tools.lib.local.ports import LAST
 from starling.tools.lib.local.unsharded import PORT_DIRECTIVES
-from starling.tools.lib.members.access import copy_access
+from starling.tools.lib.members.access import copy_access, override_shared
 from starling.tools.lib.members.form import meet_all
 from starling.tools.lib.members.joining import copy_shared_passwords
 from starling.tools.lib.nodes.topology import own_view
@@ -51,6 +51,8 @@ def join_nodes(local: LocalCluster, ports: Collection[int], report: Callable[[st
         copy_access(old_first[0], local.client(node_dir), report)
         copy_shared_passwords(old_first[0], local.client(node_dir))
     meet_all({own_view(client).id: client for client in old_first}, _MEET_TIMEOUT_S, report)
+    for node_dir in new:
+        override_shared(old_first[0], local.client(node_dir), report)
 
 
 def unused_ports(local: LocalCluster, count: int) -> list[int]:

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterator
 from contextlib import suppress
 
 from starling.tools.lib.client.connection import Client, ServerError, show
+from starling.tools.lib.client.waiting import wait_until
 from starling.tools.lib.console.units import first_few
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.nodes.topology import view
@@ -17,10 +18,12 @@ from starling.tools.lib.settings.state import (
     NodeSettings,
     read_settings,
     read_shared,
+    read_shared_status,
 )
 from starling.tools.lib.settings.values import accepts, are_equal, is_open, title
 
 _NAMES_SHOWN = 10
+_WAIT_S = 30.0
 
 
 def copy_access(member: Client, new_node: Client, report: Callable[[str], None]) -> None:
@@ -45,14 +48,43 @@ def copy_access(member: Client, new_node: Client, report: Callable[[str], None])
             entries.pop(key, None)
             if key[1] == "default":
                 entries.pop((DIRECTIVE, "requirepass"), None)
+    closes = is_open(ours.values[USER].get("default")) and not is_open(theirs.values[USER].get("default"))
+    _apply(new_node, entries, report, ends_logins=closes)
+
+
+def override_shared(member: Client, new_node: Client, report: Callable[[str], None]) -> None:
+    """Call this once the node has joined. A cluster whose autopilot was turned off still hands out the users
+    and libraries that it had shared until then, even if they have changed since. Raises AdminError.
+    """
+    shared = read_settings(member).shared
+    keys = [(each.kind, each.name) for each in shared.deviations if each.state == "edited"]
+    if not (shared.unavailable and keys):
+        return
+
+    def missing() -> str:
+        status = read_shared_status(new_node)
+        return "" if status.is_current and status.version else "it has not arrived"
+
+    wait_until("the new node to get the shared state", missing, _WAIT_S, report)
+    theirs, ours = (read_settings(each, with_libraries=True).values for each in (member, new_node))
+    entries = {
+        (kind, name): theirs[kind].get(name)
+        for kind, name in keys
+        if kind != DIRECTIVE and kind in theirs and theirs[kind].get(name) != ours.get(kind, {}).get(name)
+    }
+    _apply(new_node, entries, report)
+
+
+def _apply(
+    new_node: Client, entries: Entries, report: Callable[[str], None], *, ends_logins: bool = False
+) -> None:
     if not entries:
         return
     # The users of this connection come last, because their rules may take its permissions.
     own = new_node.text("ACL", "WHOAMI")
     keys = sorted(entries, key=lambda key: (key == (USER, own), key))
     requests = [command_for(*key, entries[key]) for key in keys]
-    if is_open(ours.values[USER].get("default")) and not is_open(theirs.values[USER].get("default")):
-        # The logins that were made without the cluster's password must end.
+    if ends_logins:  # They were made without the cluster's password.
         requests[-1:-1] = [("CLIENT", "KILL", "TYPE", kind) for kind in ("normal", "pubsub")]
     for request, reply in zip(requests, new_node.pipeline(requests), strict=True):
         if isinstance(reply, ServerError) and request[0] != "CLIENT":

@@ -24,7 +24,7 @@ from starling.tools.lib.client.waiting import wait_until, when_loaded
 from starling.tools.lib.console.interrupts import if_unfinished
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.health.fitness import BUILDS_INDEXES, builds_indexes
-from starling.tools.lib.members.access import copy_access
+from starling.tools.lib.members.access import copy_access, override_shared
 from starling.tools.lib.members.form import bus_port_of, require_empty, resolve, wait_until_met
 from starling.tools.lib.members.joining import copy_shared_passwords
 from starling.tools.lib.members.saving import save_views
@@ -84,6 +84,7 @@ def _join(
         report,
         bus_port,
     )
+    override_shared(cluster.client(primary or first), client, report)
     if primary is not None:
         client.call("CLUSTER", "REPLICATE", primary.id)
         pair = (node_id, primary.id)

@@ -105,7 +105,7 @@ def copy_entries(
 
 def command_for(kind: str, name: str, value: str | None) -> tuple[str, ...]:
     if value is None:
-        return "ACL", "DELUSER", name
+        return ("FUNCTION", "DELETE", name) if kind == LIBRARY else ("ACL", "DELUSER", name)
     if kind == USER:
         root, *selectors = re.split(r" (?=\()", value)
         return "ACL", "SETUSER", name, "reset", *root.split(" "), *selectors
