@@ -36,14 +36,22 @@ from starling.tools.lib.nodes.slots import ALL_SLOTS, show_ranges
 from starling.tools.lib.settings.archiver_login import keeping_archiver
 from starling.tools.lib.settings.change import Changes
 from starling.tools.lib.settings.copying import copy_entries, keeping_passwords, login_warnings
-from starling.tools.lib.settings.state import USER, Entries, parse_values, read_settings, read_shared
+from starling.tools.lib.settings.state import (
+    REPLACED,
+    USER,
+    Entries,
+    parse_values,
+    read_settings,
+    read_shared,
+)
 from starling.tools.lib.settings.values import are_equal, title
 from starling.tools.restore.shifted_ttls import shift_ttls
 
 _ATTEMPTS = 4
 _NAMES_SHOWN = 20
 _OTHER_WRITERS = "Another client may be writing to the target"
-_REPLACED = " by the backup's, even if you have retired those"
+_ON_REQUEST = " by the backup's, even if you have retired those"
+_OUTDATED = " by the backup's, because its cluster had retired them"
 
 
 @dataclass
@@ -72,6 +80,7 @@ class Restore:
         self._options = options
         self._target = await_target(partial(Target, nodes))
         self._survey = Survey(inputs, self._target)
+        self._replaced: dict[str, str] = {}
         self._indexes: indexes.Requests = []
         self._creates_indexes_first = False
         """Whether a second run would leave the indexes out, once the target has keys."""
@@ -117,7 +126,9 @@ class Restore:
             if self._inputs.has_shared and not self._inputs.patterns:
                 say("The backup also has users or settings; pass --with-settings to restore them.")
             return {}
-        entries = self._inputs.shared_entries()
+        listed = self._inputs.shared_entries()
+        self._replaced = {name: value or "" for (kind, name), value in listed.items() if kind == REPLACED}
+        entries = {key: value for key, value in listed.items() if key[0] != REPLACED}
         entries = await_target(lambda: keeping_archiver(entries, self._target.primaries()[0], say))
         names = [title(*key) + (" (deleted)" if value is None else "") for key, value in entries.items()]
         if names:
@@ -130,16 +141,22 @@ class Restore:
         return parse_values(USER, await_target(lambda: self._target.primaries()[0].call("ACL", "LIST")))
 
     def _keeping_passwords(self, shared: Entries) -> Entries:
-        def deleted() -> set[str]:
+        def by_commands() -> dict[str, str | None]:
+            """Returns the users that commands have changed on the target, with None for a deleted one."""
             primary = self._target.primaries()[0]
             settings = read_settings(primary)
-            files = settings.files
-            names = {each.name for each in (files.differences if files else ()) if each.in_force is None}
-            if settings.shared.version:
-                names |= {name for (_, name), rules in read_shared(primary, USER).items() if rules is None}
-            return names
+            entries = read_shared(primary, USER) if settings.shared.version else {}
+            differences = settings.files.differences if settings.files else ()
+            return {name: rules for (_, name), rules in entries.items()} | {
+                "default" if each.name == "requirepass" else each.name: each.in_force
+                for each in differences
+                if each.in_force is None or each.stored
+            }
 
-        return keeping_passwords(shared, self._target_users(), await_target(deleted))
+        changed = await_target(by_commands)
+        deleted = {name for name, rules in changed.items() if rules is None}
+        replaced = {name: each for name, each in self._replaced.items() if name not in changed}
+        return keeping_passwords(shared, self._target_users(), deleted, replaced)
 
     def _warn_of_logins(self, shared: Entries) -> None:
         if not shared:
@@ -160,7 +177,7 @@ class Restore:
                 f"These keep the target's login or stay deleted: {first_few(kept, _NAMES_SHOWN)}. "
                 "Pass --replace-passwords to restore the backup's."
             )
-        say(*login_warnings(result, held, _REPLACED))
+        say(*login_warnings(result, held, _OUTDATED if self._options.keep_passwords else _ON_REQUEST))
         if new := [
             title(*key) for key, rules in result.items() if key[0] == USER and rules and key[1] not in held
         ]:

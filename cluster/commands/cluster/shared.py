@@ -134,8 +134,16 @@ def _list(ctx: Context, core: Core, kinds: list[Kind]) -> Reply:
     for each in kinds:
         require_command(ctx, _READERS[each], "CLUSTER SHARED")
     hidden = () if may_read_secrets(ctx.client.restricted_user) else SECRETS
+    sharing = ctx.server.sharing
+    assert sharing is not None
     return [
-        {b"kind": KIND_NAMES[kind].encode(), b"name": name, b"value": entry.value, b"version": entry.version}
+        {
+            b"kind": KIND_NAMES[kind].encode(),
+            b"name": name,
+            b"value": entry.value,
+            b"version": entry.version,
+            b"replaced": " ".join(sharing.replaced_passwords((kind, name))).encode(),
+        }
         for (kind, name), entry in sorted(shared_entries(core.shared.content).items())
         if kind in kinds and not (kind == Kind.DIRECTIVE and entry.value and name in hidden)
     ]

@@ -24,7 +24,9 @@ from starling.cluster.node.shared.admission import ClientAdmission
 from starling.cluster.node.shared.adoption import MemberIds
 from starling.cluster.node.shared.directives import APPENDONLY, apply_directive
 from starling.cluster.node.shared.first_aid import FirstAid
+from starling.cluster.node.shared.history import NO_PASSWORDS, former
 from starling.cluster.node.shared.libraries import SharedLibraries
+from starling.cluster.node.shared.own_values import Part
 from starling.cluster.node.shared.precedence import Precedence
 from starling.cluster.node.shared.submitter import Submitter, describe_failures
 from starling.cluster.node.world import World
@@ -359,6 +361,10 @@ class SharedManager:
 
     def has_stated(self, key: Key) -> bool:
         return key in self._precedence.file.written
+
+    def replaced_passwords(self, key: Key) -> list[str]:
+        history = former(self._core.shared.content, key)
+        return [each[1:] for each in history if each[0] == Part.PASSWORDS and each != NO_PASSWORDS]
 
     def sync_libraries(self) -> None:
         if self._data_set.is_loaded:

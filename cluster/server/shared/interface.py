@@ -36,6 +36,9 @@ class Sharing(Protocol):
     def has_stated(self, key: Key) -> bool:
         """Whether this node remembers a line for the entry, also from before a restart."""
 
+    def replaced_passwords(self, key: Key) -> list[str]:
+        """Returns the start of the SHA-256 of each `#hash` that a change of a user has replaced."""
+
     def hold_libraries(self, session: Session, keys: Iterable[Key]) -> None:
         """Keeps the shared versions from replacing libraries that a client has just changed on this node."""
 

@@ -176,3 +176,21 @@ def test_the_password_file_is_kept_for_an_admin_with_another_name(starling, tmp_
             "C",
         )
         assert [each for each in "AB" if admin.pipeline([("AUTH", each)]) == [b"OK"]] == ["B"]
+
+
+def test_a_password_that_the_backups_cluster_had_retired_yields_unless_it_was_set_again(starling, tmp_path):
+    folder, options = tmp_path / "backup", {"unsharded": True, "replicas": 0, "cluster_settle_ms": 200}
+    names = "app", "again"
+    (users := tmp_path / "users.acl").write_text("".join(f"user {name} on >A\n" for name in names))
+    with Cluster(tmp_path / "old", aclfile=str(users), **options) as cluster:
+        for name in names:
+            cluster.primary().admin.call("ACL", "SETUSER", name, "resetpass", ">B")
+        starling("backup", at(cluster.primary().port), folder)
+    with Cluster(tmp_path / "new", aclfile=str(users), **options) as cluster:
+        admin = cluster.primary().admin
+        admin.call("ACL", "SETUSER", "again", "resetpass", ">A")
+        output = starling("restore", at(cluster.primary().port), folder, "-y", "--with-settings")
+        logins = [(name, password) for name in names for password in "AB"]
+        valid = [each for each in logins if admin.pipeline([("AUTH", *each)]) == [b"OK"]]
+    assert valid == [("app", "B"), ("again", "A")]
+    assert "passwords of user app will be replaced by the backup's" in output

@@ -11,7 +11,14 @@ from starling.tools.lib.console.units import counted, first_few, show_bytes
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.settings.change import Changes
 from starling.tools.lib.settings.state import DIRECTIVE, KINDS, LIBRARY, USER, Entries, read_settings
-from starling.tools.lib.settings.values import is_enabled, is_open, passwords, title, with_passwords
+from starling.tools.lib.settings.values import (
+    fingerprint,
+    is_enabled,
+    is_open,
+    passwords,
+    title,
+    with_passwords,
+)
 
 _NOUNS = {DIRECTIVE: ("setting",), USER: ("user",), LIBRARY: ("function library", "function libraries")}
 _NAMES_SHOWN = 10
@@ -28,14 +35,24 @@ def count_entries(keys: Iterable[tuple[str, str]]) -> str:
     return ", ".join(counted(kinds.count(kind), *_NOUNS[kind]) for kind in KINDS if kind in kinds)
 
 
-def keeping_passwords(entries: Entries, held: Mapping[str, str], deleted: Container[str]) -> Entries:
+def keeping_passwords(
+    entries: Entries, held: Mapping[str, str], deleted: Container[str], replaced: Mapping[str, str]
+) -> Entries:
     """Returns the entries with the passwords of the target's `held` users, and without the users that it has
     `deleted`. A user that is off stays off, since its password may have leaked.
+
+    A rotation leaves the files alone, so a new cluster may have started with retired passwords. Those whose
+    fingerprints are in `replaced` are not kept.
     """
     kept = {key: rules for key, rules in entries.items() if not (key[0] == USER and key[1] in deleted)}
     for name, current in held.items():
         if (rules := entries.get((USER, name))) and not is_open(current):
-            rules = with_passwords(rules, passwords(current))
+            older = replaced.get(name, "").split()
+            retired = {each for each in passwords(current) - passwords(rules) if fingerprint(each) in older}
+            if not retired or retired != passwords(current):
+                rules = with_passwords(rules, passwords(current) - retired)
+            elif "nopass" in passwords(rules):
+                rules = with_passwords(rules, passwords(current))
             kept[USER, name] = rules if is_enabled(current) else re.sub(r"^on\b", "off", rules)
     return kept
 

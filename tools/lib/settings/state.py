@@ -12,6 +12,8 @@ from starling.tools.lib.client.connection import Client, ServerError, as_dict, s
 from starling.tools.lib.errors import AdminError
 
 DIRECTIVE, USER, LIBRARY = KINDS = "directive", "user", "library"
+REPLACED = "replaced"
+"""The kind of a backup's entries that list the fingerprints of a user's earlier passwords."""
 NOT_STORED = "is not stored until the disks recover, so a restart of all nodes would undo it"
 _REQUESTS = {
     DIRECTIVE: ("CONFIG", "GET", "*"),
@@ -186,6 +188,12 @@ def read_shared(client: Client, *kind: str) -> Entries:
     """Returns the node's copy of the shared state, passwords included."""
     listed = map(_fields, client.call("CLUSTER", "SHARED", "LIST", *kind))
     return {(each["kind"], each["name"]): each["value"] for each in listed}
+
+
+def read_replaced(client: Client) -> Entries:
+    """Returns the REPLACED entry of each shared user that has had other passwords. Release 2.0 lists none."""
+    listed = map(_fields, client.call("CLUSTER", "SHARED", "LIST", "USER"))
+    return {(REPLACED, each["name"]): each["replaced"] for each in listed if each.get("replaced")}
 
 
 def _fields(pairs: list[Any]) -> dict[str, Any]:

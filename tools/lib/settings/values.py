@@ -57,6 +57,11 @@ def passwords(rules: str | None) -> set[str]:
     return {each for each in (rules or "").split(" ") if each == "nopass" or each.startswith("#")}
 
 
+def fingerprint(password: str) -> str:
+    """Returns how CLUSTER SHARED LIST names one of the passwords() once it has been replaced."""
+    return _digest(password)[:12]
+
+
 def is_enabled(rules: str | None) -> bool:
     return "on" in (rules or "").split(" ")
 

@@ -16,9 +16,11 @@ from starling.tools.lib.nodes.standalone import member_address
 from starling.tools.lib.settings.state import (
     DIRECTIVE,
     KINDS,
+    REPLACED,
     USER,
     Entries,
     is_secret,
+    read_replaced,
     read_shared,
     read_shared_status,
 )
@@ -39,9 +41,10 @@ def fetch(nodes: Nodes, layout: Layout, report: Callable[[str], None]) -> Entrie
         for client in map(nodes.client, addresses):
             with ignoring(Refusal.UNKNOWN_SUBCOMMAND):
                 versions[client] = read_shared_status(client).version
-        return (
-            portable(read_shared(max(versions, key=versions.__getitem__))) if any(versions.values()) else {}
-        )
+        if not any(versions.values()):
+            return {}
+        newest = max(versions, key=versions.__getitem__)
+        return portable(read_replaced(newest) | read_shared(newest))
     except AdminError as error:
         if is_transient(error):
             raise
@@ -58,7 +61,7 @@ def portable(entries: Entries) -> Entries:
     return {
         (kind, name): value
         for (kind, name), value in entries.items()
-        if kind == USER
+        if kind in (USER, REPLACED)
         or (kind in KINDS and value is not None and not (kind == DIRECTIVE and is_secret(name)))
     }
 
