@@ -248,7 +248,8 @@ class Pipeline:
             self._session.close_after_reply = True
         if [each for each in _OWN_ERRORS if each.matches(error)]:
             self._tunnels.server.statistics.count_error(error)
-        if request.ends_connection and is_uncertain(error):
+        # A dead Redis sends no error either, and phpredis would take this one for an empty result.
+        if request.ends_connection and (is_uncertain(error) or error.startswith(b"MASTERDOWN ")):
             self._session.close_after_reply = self.replies.is_truncated = True
             return False
         return True

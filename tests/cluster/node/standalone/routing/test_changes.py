@@ -161,6 +161,16 @@ def test_requests_for_a_dead_shard_time_out_together_and_change_nothing():
     assert (count, client.call("GET", own), client.info()["relay_wait_timeouts"]) == (1, b"1", "7")
 
 
+def test_a_transaction_for_a_dead_shard_closes_the_connection_as_a_dead_redis_would():
+    cluster = Routed(standalone_wait_ms="500", cluster_require_full_coverage="no")
+    cluster.shards[1].crash()
+    client = cluster.plain()
+    assert ask(client, "MULTI", f"RPUSH {cluster.shard_keys()[1]} job") == [b"OK", b"QUEUED"]
+    client.send("EXEC")
+    cluster.until(lambda: client.is_closed or client.replies, 5000)
+    assert not client.replies
+
+
 def test_an_isolated_node_accepts_no_login_and_drops_subscribers():
     cluster = Routed(standalone_wait_ms="200")
     client, subscriber = cluster.plain(), cluster.plain()
