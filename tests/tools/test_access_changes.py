@@ -82,7 +82,8 @@ def test_a_node_that_is_added_by_hand_gets_the_users(up, starling, launch, tmp_p
     restart(new)
     new.run("AUTH C")
     new.wait_for("replication", "master_link_status", "up")
-    starling("failover", new.address, "-a", "C")
+    until("the primary to accept a failover", lambda: new.do("CLUSTER", "FAILOVER") == b"+OK\r\n")
+    new.wait_for("replication", "role", "master")
     assert call(new.port, "GET", "b", login=("app", "B")) == b"v"
     assert [valid(new.port, name) for name in ("default", "gone", "rotated")] == ["C", "", "B"]
 
@@ -148,6 +149,8 @@ def test_an_empty_acl_file_is_refused(launch, tmp_path, text):
     users.write_text(text)
     server.run("AUTH A")
     assert b"defines no user" in server.do("ACL", "LOAD")
+    server.run("ACL SAVE", "ACL LOAD")
+    users.write_text(text)
     server.kill()
     server.start(wait=False)
     assert server.process.wait() == 1

@@ -12,7 +12,7 @@ from contextlib import suppress
 from starling.cluster.core.data.shared_content import Key
 from starling.cluster.node.access.stored_changes import StoredChanges
 from starling.cluster.node.config import file as config_file
-from starling.cluster.node.config.acl_file import read_text, would_lose_password
+from starling.cluster.node.config.acl_file import is_empty, read_text, would_lose_password
 from starling.cluster.node.config.comparison import is_same
 from starling.cluster.node.config.sources import ConfigSources
 from starling.cluster.node.shared.own_values import parsed_users
@@ -67,7 +67,7 @@ class ConfigSaver:
         server, path = self._server, self._server.options.aclfile
         text = "".join(f"user {line}\n" for line in server.users.saved_lines())
         with suppress(FileNotFoundError):
-            if (found := read_text(self._files, path)) != self._acl_text:
+            if (found := read_text(self._files, path)) != self._acl_text and not is_empty(found):
                 old, new, in_force = (self._users((), each) for each in (self._acl_text, found, text))
                 if new == in_force:
                     text = ""

@@ -19,12 +19,16 @@ def read_text(files: Files, path: str) -> str:
     return decode_text(found)
 
 
+def is_empty(text: str) -> bool:
+    return all(line.startswith("#") for line in filter(None, map(str.strip, text.split("\n"))))
+
+
 def read_users(files: Files, path: str) -> str:
     """Reads the ACL file to load it. One without any user would leave the node open, and is most likely the
     result of a failed deployment. Raises OSError.
     """
     text = read_text(files, path)
-    if all(line.startswith("#") for line in filter(None, map(str.strip, text.split("\n")))):
+    if is_empty(text):
         raise OSError(0, f"it defines no user. To run without users, give it the line '{_OPEN_USER}'")
     return text
 
