@@ -82,7 +82,7 @@ def test_the_backup_of_an_unsharded_cluster_restores_with_its_settings(unpacked,
     if version >= 5:
         cluster.client(primary).call("CLUSTER", "SHARED", "ACL", "DELUSER", "app")
         cluster.client(primary).call("CLUSTER", "SHARED", "CONFIG", "SET", "slowlog-max-len", 1)
-    restore(cluster, *["--with-settings"] * (version >= 5))
+    restore(cluster, *["--with-settings", "--replace-passwords"] * (version >= 5))
     assert cluster.data() == cluster.record["backup"]
     cluster.assert_nodes_as_recorded()
 
