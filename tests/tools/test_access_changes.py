@@ -128,6 +128,24 @@ def test_a_rewrite_accepts_an_edit_that_is_in_force_and_requirepass_can_be_edite
     assert valid(server.port) == "A"
 
 
+@pytest.mark.parametrize("first", ["requirepass A", "# No password."])
+@pytest.mark.parametrize("save", ["ACL SAVE", "CONFIG REWRITE"])
+def test_a_saved_default_user_does_not_hide_a_later_edit_of_requirepass(launch, tmp_path, first, save):
+    (users := tmp_path / "users.acl").write_text("user app on >A\n")
+    args = ("--aclfile", str(users)) if save == "ACL SAVE" else ()
+    server = launch("starling", *args, config=f"{first}\n", real_defaults=True)
+    server.do("AUTH", "A")
+    server.run("ACL SETUSER default -flushall", save)
+    for password in "BC":
+        restart(server)
+        text = re.sub("(?m)^requirepass .*", "", server.config.read_text())
+        server.config.write_text(f"{text}requirepass {password}\n")
+        restart(server)
+        assert valid(server.port) == password
+    server.run("AUTH C")
+    assert server.do("FLUSHALL").startswith(b"-NOPERM")
+
+
 def test_a_command_does_not_undo_an_edit_that_is_not_loaded_yet(launch, tmp_path):
     (users := tmp_path / "users.acl").write_text("user app on >A +ping +flushall\n")
     server = launch("starling", "--aclfile", str(users), real_defaults=True)

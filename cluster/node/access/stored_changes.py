@@ -6,7 +6,7 @@ self-managing cluster, most commands change the shared state instead, and never 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from typing import Final
 
@@ -14,7 +14,7 @@ from starling.cluster.core.data.shared_content import EMPTY, Key, Kind
 from starling.cluster.node.access.change_file import SUFFIX, ChangeFile, decode
 from starling.cluster.node.access.merging import Change, base_of, merged, with_rules
 from starling.cluster.node.clients.ports import StartError
-from starling.cluster.node.config.comparison import evaluate
+from starling.cluster.node.config.comparison import Configured, evaluate
 from starling.cluster.node.config.sources import ConfigSources, Configuration
 from starling.cluster.node.runtime.errors import error_text
 from starling.cluster.node.runtime.log import Log
@@ -24,10 +24,12 @@ from starling.cluster.server.server import Server
 from starling.cluster.server.shared.entries import (
     DEFAULT_USER,
     REQUIREPASS,
+    credentials,
     directive_value,
     label,
     password_rule,
     user_value,
+    with_credentials,
 )
 from starling.cluster.session.acl.rules import as_text
 from starling.cluster.session.acl.users import DEFAULT, UserError
@@ -60,7 +62,7 @@ class StoredChanges:
         self._sources = sources.for_another_reader() if sources is not None else None
         self._configuration = own
         """What the files had when they were last readable."""
-        self._evaluated: tuple[Configuration, Mapping[Key, bytes]] | None = None
+        self._evaluated: tuple[Configuration, Configured] | None = None
         self._is_reading = False
         self._first = server.options.dir, self._name()
         self._has_data_files = False
@@ -121,12 +123,10 @@ class StoredChanges:
                 default = user_value(server.users.default) or b""
                 server.users.require_password(server.options.requirepass)
                 server.users.define(DEFAULT, default)
-        if changes:
+        if keys := sorted(self.values()):
             server.options_changed()
-            names = ", ".join(map(label, sorted(changes)[:_NAMES_LOGGED]))
-            self._log(
-                "notice", f"{len(changes)} changes in {self._name()} override the configuration: {names}"
-            )
+            names = ", ".join(map(label, keys[:_NAMES_LOGGED]))
+            self._log("warning", f"{len(keys)} changes in {self._name()} override the configuration: {names}")
         self._file.wait(_WRITE_WAIT_MS)
 
     def tick(self) -> None:
@@ -148,6 +148,7 @@ class StoredChanges:
         self._note_files(acl_text)
         for key, change in [*self._file.changes.items()]:
             self._put(key, change.value)
+        self._watch_requirepass()
         self._file.wait(_WRITE_WAIT_MS)
 
     # Called by commands and the shared state
@@ -157,7 +158,9 @@ class StoredChanges:
         return bool(self._paths())
 
     def values(self) -> dict[Key, bytes | None]:
-        return {key: self._in_force(key) for key in self._file.changes}
+        changes = self._file.changes.items()
+        differing = (key for key, each in changes if each.version or each.base != base_of(key, each.value))
+        return {key: self._in_force(key) for key in differing}
 
     def has(self, key: Key) -> bool:
         return key in self._file.changes
@@ -208,15 +211,39 @@ class StoredChanges:
         if value is not None and at_restart is not None:
             value = with_rules(key[1], at_restart, rules, all_channels=self._server.users.all_channels)
         self._put(key, value)
+        if key == DEFAULT_USER:
+            self._watch_requirepass()
 
     def _take_edits(self) -> None:
-        for key, change in [*self._file.changes.items()]:
-            self._put(key, merged(key, change, self._configured(key)))
+        changes = self._file.changes
+        values = {key: merged(key, change, self._configured(key)) for key, change in changes.items()}
+        if DEFAULT_USER in changes and REQUIREPASS in changes:
+            password, line = self._configured(REQUIREPASS) or b"", self._configured(DEFAULT_USER)
+            is_edited = password and base_of(REQUIREPASS, password) != changes[REQUIREPASS].base
+            is_line_older = credentials(line) == credentials(changes[DEFAULT_USER].base)
+            rule, user = password_rule(password), values[DEFAULT_USER] or b""
+            if is_edited and is_line_older and rule not in credentials(user):
+                values[DEFAULT_USER] = with_credentials(user, [rule])
+        for key, value in values.items():
+            self._put(key, value)
+
+    def _watch_requirepass(self) -> None:
+        """A `user default` line overrides requirepass, and a save writes one unasked. So both are recorded
+        even where they equal the files, and a later edit of requirepass still wins.
+        """
+        for key in (DEFAULT_USER, REQUIREPASS):
+            if not (self.has(key) or self._version(key)):
+                self._put(key, self._configured(key))
 
     def _put(self, key: Key, value: bytes | None) -> None:
         configured, version = self._configured(key), self._version(key)
-        is_needed = version or value != configured
+        is_watched = key in (DEFAULT_USER, REQUIREPASS) and self._may_hide_requirepass()
+        is_needed = version or value != configured or is_watched
         self._file.put(key, Change(value, base_of(key, configured), version) if is_needed else None)
+
+    def _may_hide_requirepass(self) -> bool:
+        is_external = self._configuration.options.is_external("requirepass")  # No save writes its hash.
+        return self._evaluation().has_default_line and not is_external
 
     def _in_force(self, key: Key) -> bytes | None:
         if key[0] == Kind.USER:
@@ -232,14 +259,17 @@ class StoredChanges:
     def _configured(self, key: Key) -> bytes | None:
         if key[0] == Kind.DIRECTIVE:
             return directive_value(self._configuration.options, as_text(key[1]))
+        return self._evaluation().users.get(key)
+
+    def _evaluation(self) -> Configured:
         self._take(self._configuration)
         assert self._evaluated is not None
-        return self._evaluated[1].get(key)
+        return self._evaluated[1]
 
     def _take(self, found: Configuration) -> None:
         """Raises UserError, and then keeps the last configuration."""
         if self._evaluated is None or self._evaluated[0] is not found:
-            self._evaluated = found, evaluate(*found).users
+            self._evaluated = found, evaluate(*found)
             self._configuration = found
 
     def _note_files(self, acl_text: str | None) -> None:

@@ -8,7 +8,7 @@ from starling.cluster.node.world import Files
 from starling.cluster.session.acl.users import UserError, Users
 from starling.cluster.spec.options import ServerOptions
 
-_OPEN_USER = "user default on nopass ~* &* +@all"
+_EXAMPLE = "user default on >PASSWORD ~* &* +@all"
 
 
 def read_text(files: Files, path: str) -> str:
@@ -29,7 +29,7 @@ def read_users(files: Files, path: str) -> str:
     """
     text = read_text(files, path)
     if is_empty(text):
-        raise OSError(0, f"it defines no user. To run without users, give it the line '{_OPEN_USER}'")
+        raise OSError(0, f"it defines no user. Restore it, or give it a line such as '{_EXAMPLE}'")
     return text
 
 

@@ -131,3 +131,14 @@ def test_changes_from_before_the_autopilot_become_shared_if_all_members_have_the
         [each] * 3 for each in ("AB", "C", "")
     ]
     assert user_value(user(cluster.replica, "only")) is None
+
+
+@also_on_a_cluster
+def test_acl_save_does_not_hide_a_later_edit_of_requirepass(configured):
+    cluster = configured("requirepass A", acl=[])
+    cluster.do("ACL SETUSER app on >C")
+    assert on_each(cluster, "ACL SAVE") == [b"OK"] * 3
+    cluster.edit("requirepass ", "B")
+    for how in ("clean", "blank"):
+        cluster.roll(how)
+        assert cluster.valid() == ["B"] * 3
