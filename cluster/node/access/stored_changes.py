@@ -203,6 +203,8 @@ class StoredChanges:
         """The files may have an edit that is not loaded yet, such as a revoked password. Storing the user in
         force would undo it, so the rules are applied to the user that a restart would have had.
         """
+        if key == DEFAULT_USER:  # An edit of requirepass is older than this command.
+            self._take_edits()
         value, configured = self._in_force(key), self._configured(key)
         if change := self._file.changes.get(key):
             at_restart = merged(key, change, configured)
