@@ -17,7 +17,7 @@ from threading import Thread
 import psutil
 
 from starling.protocol.keyslot import key_slot
-from starling.tools.lib.client.connection import Access, Address, Client
+from starling.tools.lib.client.connection import Access, Address, Client, ServerError
 from starling.tools.lib.client.waiting import wait_until
 from starling.tools.lib.console.interrupts import signals_deferred
 from starling.tools.lib.errors import AdminError
@@ -220,7 +220,11 @@ class Node:
         self._dir = NodeDir(self._dir.folder, port)
         self.admin = Client((self.address, port), self._access, timeout_s=TIMEOUT_S)
         self.start()
-        self.wait_until_serving()
+        try:
+            self.wait_until_serving()
+        except AdminError as error:
+            if not isinstance(error.__cause__, ServerError):  # Otherwise the test has changed the password.
+                raise
 
     def start(self) -> None:
         """Starts the process without waiting for it to accept connections."""

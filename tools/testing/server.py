@@ -8,6 +8,7 @@ import socket
 from collections.abc import Mapping
 from contextlib import suppress
 from datetime import timedelta
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Self
 
@@ -16,6 +17,7 @@ from starling.tools.lib.errors import AdminError
 from starling.tools.lib.local.cluster import HOST
 from starling.tools.lib.local.ports import free_port
 from starling.tools.lib.local.processes import NODE_COMMAND, NodeDir
+from starling.tools.lib.local.shared_state import command_passwords
 from starling.tools.lib.local.tls import TlsFiles, tls_files
 from starling.tools.testing.clients import AppClients
 from starling.tools.testing.clock import Clock
@@ -97,7 +99,8 @@ class Server:
             self._port = self._port or _any_free_port()
             _require_unused(self._port)
             self.tls = tls_files(self.folder) if self._uses_tls else None
-            access = Access(self._login(), self.tls.context() if self.tls else None)
+            stored = partial(command_passwords, [self.folder / self._settings.get("dbfilename", "dump.rdb")])
+            access = Access(self._login(), self.tls.context() if self.tls else None, stored)
             self._node = Node(
                 self.folder,
                 HOST,

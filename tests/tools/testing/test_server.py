@@ -279,3 +279,13 @@ def test_nothing_is_left_of_a_program_with_a_forked_child(temporary: Path, is_ki
             wait_until("the cleanup", lambda: leftovers(temporary), 60)
         finally:
             os.kill(child, signal.SIGKILL)
+
+
+@pytest.mark.parametrize("request_", ["CONFIG SET requirepass new", "ACL SETUSER default >new"])
+def test_a_server_restarts_with_the_password_that_a_test_has_set(request_):
+    with Server(appendonly="yes") as server:
+        server.client().execute_command(*request_.split())
+        server.restart()
+        assert server.client(password="new").ping()
+        server.reset()
+        assert server.client().ping()
