@@ -20,6 +20,8 @@ cdef long long _NEVER
 @cython.final
 cdef class ReplyRules:
     cdef readonly WaitingReplies waiting
+    cdef readonly set resent_names
+    cdef object _resends
     cdef Server _server
     cdef Executor _executor
     cdef WriteAcks _acks
@@ -37,6 +39,7 @@ cdef class ReplyRules:
     cpdef Requirement requirement_for(self, Session session, list argv, object reply, long long began_offset,
                                       long long began_count, long long now_ms)
     cpdef bint ends_connection(self, Session session, list argv) except -1
+    cpdef note_request(self, Requirement need, Session session, list argv, list queue)
     @cython.locals(need=Requirement)
     cdef Requirement _for_write(self, long long offset, long long aof_bytes, bint is_ending)
     @cython.locals(acks=WriteAcks, awaits_disk=cython.bint, need=Requirement)

@@ -19,11 +19,12 @@ from collections.abc import Callable
 from starling.cluster.engine.command_table import CommandEntry
 from starling.cluster.engine.executor import Executor
 from starling.cluster.engine.requirement import NEVER, Requirement
+from starling.cluster.engine.resends import Request, Resends
 from starling.cluster.engine.unsafe_writes import KEY_LISTINGS, Mark
 from starling.cluster.engine.write_acks import WriteAcks
 from starling.cluster.server.server import Server
 from starling.cluster.session.session import Kind, Session
-from starling.cluster.spec.uncertain import ENDING_COMMANDS, ends_connection
+from starling.cluster.spec.uncertain import ENDING_COMMANDS, Uncertain, ends_connection
 from starling.protocol.gossip.capabilities import KNOWS_UNCERTAIN
 from starling.protocol.gossip.health import NodeHealth
 from starling.protocol.keyslot import key_slot
@@ -46,6 +47,8 @@ class ReplyRules:
         self._writes: Requirement | None = None
         """The writes of a batch share one requirement, and so one place in each connection's queue."""
         self._messages: Requirement | None = None
+        self._resends = Resends()
+        self.resent_names = self._resends.names
         server.buffers.held_reply_bytes, server.queries.await_acks = self._size_bytes, self._await_writes
 
     def _size_bytes(self) -> int:
@@ -128,6 +131,31 @@ class ReplyRules:
             return source is not None and not source.supports(KNOWS_UNCERTAIN)
         # The entry node of a routed client closes that client's connection.
         return session.origin.stream is None and ends_connection(session.last_command, argv)
+
+    def note_request(
+        self, need: Requirement, session: Session, argv: list[bytes], queue: list[list[bytes]] | None
+    ) -> None:
+        """Remembers a request whose connection closes, here or on an entry node, if `need` fails."""
+        name = session.last_command
+        if name in _MAY_END and (need.writes or need.may_have_written) and ends_connection(name, argv):
+            if need.requests is None:
+                need.requests = []
+            need.requests.append(Request(session.user, session.database, _EXEC if queue else argv, queue))
+
+    def refusal_of_resend(self, session: Session, argv: list[bytes]) -> ErrorReply | None:
+        """Only needed while there are `resent_names`. A refused EXEC ends its transaction."""
+        server, queue = self._server, session.queue
+        if not (session.authenticated and session.replies_on and (queue is None or argv[0].lower() in _EXEC)):
+            return None
+        request = Request(session.user, session.database, _EXEC if queue else argv, queue)
+        if not self._resends.refuses(request, self._acks.acknowledged, server.clock.monotonic_ms()):
+            return None
+        if queue is not None:
+            server.watches.forget(session)
+            session.forget_transaction()
+        session.asking, error = False, Uncertain.RESENT.error()
+        server.statistics.count_error(error)
+        return error
 
     def _for_write(self, offset: int, aof_bytes: int, is_ending: bool) -> Requirement:
         need = self._writes
@@ -213,7 +241,12 @@ class ReplyRules:
             return b"" if need.is_lenient else need.disk_error(self._aof_buffer.error)
         if need.offset < 0 or self._acks.is_met(need):
             return b""
-        return need.timeout_error() if now_ms >= need.deadline_ms else None
+        if now_ms < need.deadline_ms:
+            return None
+        if need.requests is not None:
+            self._resends.timed_out(need.requests, need.offset, self._server.clock.monotonic_ms())
+            need.requests = None
+        return need.timeout_error()
 
     def count_replaced(self, error: bytes, count: int) -> None:
         """Counts a result of outcome() that has replaced `count` replies, for INFO errorstats."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from starling.cluster.engine.resends import Request
 from starling.cluster.spec.uncertain import Uncertain
 
 WRITE_TIMEOUT_ERROR: Final = b"-%b\r\n" % Uncertain.NOT_ACKNOWLEDGED.error()
@@ -23,6 +24,7 @@ class Requirement:
     - `redirects`: the reply sends the client to another shard, as ASK does. Like a write, it waits for the
       configured number of replicas.
     - `ends_connection`: an error would not do for this write, so the connection closes instead.
+    - `requests`: the requests that clients will resend if that happens (resends.py), or None.
     - `is_lenient`: no error may take its place, so it is sent even if the disk fails.
     - `deadline_ms`: when the wait for replicas ends with an error. A slow disk alone causes none.
     """
@@ -31,6 +33,7 @@ class Requirement:
         self.aof_bytes = aof_bytes
         self.offset, self.request_ms, self.deadline_ms = -1, 0, NEVER
         self.writes = self.may_have_written = self.redirects = self.ends_connection = self.is_lenient = False
+        self.requests: list[Request] | None = None
 
     def timeout_error(self) -> bytes:
         return WRITE_TIMEOUT_ERROR if self.writes or self.may_have_written else READ_TIMEOUT_ERROR

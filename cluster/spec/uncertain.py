@@ -33,6 +33,7 @@ class Uncertain(Enum):
         b"Not enough replicas have acknowledged the write in time. It may have been applied, and may still "
         b"be lost."
     )
+    RESENT = b"The same request has just timed out and may have been applied, so this one did not run."
     NOT_STORED = b"The write could not be stored ({}). It may have been applied, and may still be lost."
     BEFORE_WRITE = b"The read could not be confirmed. A later write of its pipeline may have been applied."
     OUT_OF_MEMORY = b"out of memory: the node could not allocate what the command needs"

@@ -41,7 +41,8 @@ cdef class ClientConnection(WaitingConnection):
     cdef OutputLimit _output_limit
     cdef int _state
     cdef object _origin, _link, _timer
-    cdef bint _is_running, _is_yielding, _is_paused, _is_limited
+    cdef bint _is_running, _is_yielding, _is_paused, _is_limited, _is_routed
+    cdef list _began_queue
     cdef long long _began_offset, _timer_ms, _unsent_before_bytes
     cdef object __weakref__
 

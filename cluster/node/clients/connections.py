@@ -97,6 +97,9 @@ class ClientConnection(WaitingConnection):
         self._is_limited = False
         """Whether the client is one of the registry's UnauthenticatedClients."""
         self._began_offset = -1
+        self._began_queue: list[list[bytes]] | None = None
+        """The transaction that was open before the current request, which EXEC forgets."""
+        self._is_routed = origin.stream is not None
         """The session's write offset before the current request, or -1 once that has its reply."""
         self._timer_ms = self._unsent_before_bytes = self.last_read_ms = 0
         self.on_closed: Callable[[], None] | None = None
@@ -343,7 +346,7 @@ class ClientConnection(WaitingConnection):
         if self._began_offset < 0:
             # The arguments would keep a written value in memory even after its key is evicted.
             context: Context = self.session.context
-            context.argv = _NO_ARGUMENTS
+            context.argv, self._began_queue = _NO_ARGUMENTS, None
 
     def _reject_input(self, error: ProtocolError) -> None:
         """The rest of the input cannot be parsed."""
@@ -371,7 +374,9 @@ class ClientConnection(WaitingConnection):
                 if self._replies.pending:  # PUBLISH must not overtake SET.
                     self._requests.put_back(argv)
                     return
-            self._began_offset = self.session.write_offset
+            if self._clients.rules.resent_names and self._refuses_resend(argv):
+                continue
+            self._began_offset, self._began_queue = self.session.write_offset, self.session.queue
             began_count = self._clients.engine.executor.unsafe.count
             reply = self._clients.engine.serve(self.session, argv)
             if reply is not _LATER:
@@ -389,6 +394,12 @@ class ClientConnection(WaitingConnection):
             ):
                 self._yield()
                 return
+
+    def _refuses_resend(self, argv: list[bytes]) -> bool:
+        error = self._clients.rules.refusal_of_resend(self.session, argv)
+        if error is not None:
+            self._replies.add(error, self.session.protocol, None)
+        return error is not None
 
     def _reject_timed_out(self) -> None:
         self._replies.add(ErrorReply(TIMED_OUT), 2, None)
@@ -485,6 +496,8 @@ class ClientConnection(WaitingConnection):
                 need, reply = self._after_disk_error(need, reply)
             if need is not None:
                 clients.waiting.add(self)
+                if need.ends_connection or self._is_routed:
+                    clients.rules.note_request(need, session, argv, self._began_queue)
         if type(reply) is ErrorReply and is_uncertain(reply) and clients.rules.ends_connection(session, argv):
             self._close_lingering()
             return

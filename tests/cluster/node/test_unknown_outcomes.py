@@ -1,5 +1,7 @@
 """Tests what a client gets on each port if its write may have been applied."""
 
+from functools import partial
+
 import pytest
 
 from starling.cluster.spec.uncertain import Uncertain
@@ -40,12 +42,13 @@ class Port:
             self.cluster = cluster = Routed(6, replicas=1, cluster_node_timeout="15000")
             self.primary, self.tag = cluster.shards[1], cluster.shard_keys()[1]
             self.replica = replica_of(cluster, self.primary)
-            self.client = Connection(cluster, self.primary) if kind == "own" else cluster.plain()
+            self.connect = partial(Connection, cluster, self.primary) if kind == "own" else cluster.plain
         else:
             self.cluster = cluster = unsharded(cluster_write_acks="2", cluster_node_timeout="15000")
             self.primary, self.tag = cluster.primary, "t"
             self.replica, relay = (host for host in cluster.hosts if host is not self.primary)
-            self.client = Client(cluster, relay if kind == "relayed" else self.primary)
+            self.connect = partial(Client, cluster, relay if kind == "relayed" else self.primary)
+        self.client = self.connect()
         lines = "RPUSH {%s}list a", "XADD {%s}stream 1 f v", "XGROUP CREATE {%s}stream g 0"
         assert [self.client.call(*each) for each in commands(lines, self.tag)] == [1, b"1-0", b"OK"]
 
@@ -77,6 +80,35 @@ def test_an_unacknowledged_exec_or_pop_closes_the_connection_after_the_earlier_r
     port.client.send_all(*commands(["ECHO first", *lines, "ECHO later"], port.tag))
     assert until_closed(port.client) == [b"first", *known]
     assert port.counted() == 1
+
+
+@pytest.mark.parametrize("name", ["exec", "blpop"])
+def test_a_resend_after_the_closed_connection_is_refused_until_the_replica_is_back(port, name):
+    (lines, known), state = ENDING[name], commands(["GET {%s}n", "LLEN {%s}list"], port.tag)
+    assert port.client.call("RPUSH", f"{{{port.tag}}}list", "b", "c") == 3
+    port.stop_acks()
+    port.client.send_all(*commands(lines, port.tag))
+    until_closed(port.client)
+    client = port.connect()
+    for _ in range(2):
+        assert ask(client, *(each.replace("%s", port.tag) for each in lines)) == [
+            *known,
+            Uncertain.RESENT.error(),
+        ]
+    port.replica.world.resume()
+    port.cluster.run(100)
+    assert [client.call(*each) for each in state] == ([b"1", 3] if name == "exec" else [None, 2])
+    assert type(ask(client, *(each.replace("%s", port.tag) for each in lines))[-1]) is list
+
+
+def test_another_transaction_is_not_taken_for_a_resend(port):
+    port.stop_acks()
+    for value in "ab":
+        client = port.connect()
+        client.send_all(["MULTI"], ["RPUSH", f"{{{port.tag}}}list", value], ["EXEC"])
+        assert until_closed(client) == [b"OK", b"QUEUED"]
+    port.replica.world.resume()
+    assert port.connect().call("LLEN", f"{{{port.tag}}}list") == 3
 
 
 def test_a_held_reply_before_the_exec_is_not_lost():

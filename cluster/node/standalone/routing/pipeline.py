@@ -36,6 +36,8 @@ _POLL_MS: Final = 50
 _GIVEN_UP: Final = b"MASTERDOWN No primary had taken the request when the connection began to close"
 _ENDING: Final = (_GIVEN_UP, Uncertain.IN_PART.error(_GIVEN_UP), LOST)
 """The errors that end the connection of a client that has given up."""
+_RESENT: Final = Uncertain.RESENT.error()
+"""This error must reach the client, or it would resend once more."""
 _OWN_ERRORS: Final = (Uncertain.NODE_LOST, Uncertain.IN_PART, Uncertain.CLIENTS_KILLED)
 """The entry node counts these for INFO errorstats. The others were counted where they arose."""
 
@@ -249,7 +251,8 @@ class Pipeline:
         if [each for each in _OWN_ERRORS if each.matches(error)]:
             self._tunnels.server.statistics.count_error(error)
         # A dead Redis sends no error either, and phpredis would take this one for an empty result.
-        if request.ends_connection and (is_uncertain(error) or error.startswith(b"MASTERDOWN ")):
+        is_lost = (is_uncertain(error) and error != _RESENT) or error.startswith(b"MASTERDOWN ")
+        if request.ends_connection and is_lost:
             self._session.close_after_reply = self.replies.is_truncated = True
             return False
         return True

@@ -1,0 +1,65 @@
+"""Keeps a client from applying an EXEC or a blocking pop again and again while the replicas stall.
+
+Such a request closes its connection if its acks do not arrive in time. Clients such as redis-py then resend
+it up to ten times, and unlike a dying Redis, this primary is still there to run it. So the same request is
+refused for a moment. Other requests are not, because phpredis would hide the refusal of a pipelined EXEC.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from typing import Final, NamedTuple
+
+WINDOW_MS: Final = 2000
+"""Clients resend at once, and give up at the first error reply."""
+
+
+class Request(NamedTuple):
+    user: str
+    database: int
+    argv: Sequence[bytes]
+    queue: Sequence[Sequence[bytes]] | None
+    """The commands of an EXEC."""
+
+    def fingerprint(self) -> int:
+        return hash((self.user, self.database, *self.argv, *map(tuple, self.queue or ())))
+
+
+@dataclass(slots=True)
+class _TimedOut:
+    offset: int = 0
+    until_ms: int = 0
+    unanswered: int = 0
+    """The number of clients that have not resent the request yet."""
+
+
+class Resends:
+    def __init__(self) -> None:
+        self.names: set[bytes] = set()
+        """The commands of those requests, so that others need no fingerprint. It is usually empty."""
+        self._requests: dict[int, _TimedOut] = {}
+
+    def timed_out(self, requests: Iterable[Request], offset: int, now_ms: int) -> None:
+        self._expire(now_ms)
+        for each in requests:
+            key = each.fingerprint()
+            found = self._requests[key] = self._requests.pop(key, _TimedOut())
+            found.offset, found.until_ms = max(found.offset, offset), now_ms + WINDOW_MS
+            found.unanswered += 1
+            self.names.add(each.argv[0])
+
+    def refuses(self, request: Request, acknowledged: int, now_ms: int) -> bool:
+        """Once the replicas have caught up, the same request may be another client's, which should run."""
+        self._expire(now_ms)
+        found = self._requests.get(request.fingerprint()) if request.argv[0] in self.names else None
+        if found is None or (found.offset <= acknowledged and not found.unanswered):
+            return False
+        found.unanswered = max(found.unanswered - 1, 0)
+        return True
+
+    def _expire(self, now_ms: int) -> None:
+        while self._requests and self._requests[oldest := next(iter(self._requests))].until_ms <= now_ms:
+            del self._requests[oldest]
+        if not self._requests:
+            self.names.clear()
