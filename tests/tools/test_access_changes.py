@@ -146,6 +146,39 @@ def test_a_saved_default_user_does_not_hide_a_later_edit_of_requirepass(launch, 
     assert server.do("FLUSHALL").startswith(b"-NOPERM")
 
 
+@pytest.mark.parametrize(
+    ("first", "steps", "passwords"),
+    [
+        ("", "save, edit B, restart, load", "B"),
+        ("A", "save, edit B, restart, load", "B"),
+        ("A", "save, set B, rewrite, restart, load", "B"),
+        ("A", "save, edit B, load", "B"),
+        ("A", "save, edit B, line C, load", "C"),
+        ("A", "line A, restart, edit B", "B"),
+        ("A", "line C, restart, edit B", "C"),
+        ("A", "set B, save, restart, line", "B"),
+        ("A", "save, edit B, setuser C", "C"),
+    ],
+)
+def test_the_latest_source_of_the_default_password_wins(launch, tmp_path, first, steps, passwords):
+    admin = "user admin on nopass ~* +@all\n"
+    (users := tmp_path / "users.acl").write_text(admin)
+    config = f'aclfile {users}\nrequirepass "{first}"\n'
+    server = launch("starling", config=config, real_defaults=True)
+    requests = {"save": "ACL SAVE", "load": "ACL LOAD", "rewrite": "CONFIG REWRITE"}
+    requests |= {"set": "CONFIG SET requirepass {}", "setuser": "ACL SETUSER default resetpass >{}"}
+    for step, _, password in (each.partition(" ") for each in f"{steps}, restart".split(", ")):
+        if step == "restart":
+            restart(server)
+        elif step == "edit":
+            server.config.write_text(f"aclfile {users}\nrequirepass {password}\n")
+        elif step == "line":
+            users.write_text(admin + f"user default on >{password} ~* &* +@all\n" * bool(password))
+        else:
+            server.run("AUTH admin any", requests[step].format(password))
+    assert valid(server.port) == passwords
+
+
 def test_a_command_does_not_undo_an_edit_that_is_not_loaded_yet(launch, tmp_path):
     (users := tmp_path / "users.acl").write_text("user app on >A +ping +flushall\n")
     server = launch("starling", "--aclfile", str(users), real_defaults=True)

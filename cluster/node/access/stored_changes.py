@@ -41,6 +41,11 @@ _WRITE_WAIT_MS: Final = 1000
 _NAMES_LOGGED: Final = 10
 
 
+def _differs(key: Key, change: Change) -> bool:
+    """False for a record that only watches the configuration."""
+    return bool(change.version) or change.base != base_of(key, change.value)
+
+
 class StoredChanges:
     """The `LocalChanges` protocol documents the methods that commands call.
 
@@ -112,7 +117,11 @@ class StoredChanges:
         server, changes = self._server, self._file.changes
         self.drop_replaced()
         self._take_edits()
+        if self._seems_saved():
+            self._watch_requirepass()
         for key, change in sorted(changes.items()):
+            if not _differs(key, change):
+                continue
             if key[0] == Kind.DIRECTIVE:
                 server.options.change({as_text(key[1]): as_text(change.value or b"")})
             elif change.value is None:
@@ -158,9 +167,7 @@ class StoredChanges:
         return bool(self._paths())
 
     def values(self) -> dict[Key, bytes | None]:
-        changes = self._file.changes.items()
-        differing = (key for key, each in changes if each.version or each.base != base_of(key, each.value))
-        return {key: self._in_force(key) for key in differing}
+        return {key: self._in_force(key) for key, each in self._file.changes.items() if _differs(key, each)}
 
     def has(self, key: Key) -> bool:
         return key in self._file.changes
@@ -184,10 +191,20 @@ class StoredChanges:
 
     def users_loaded(self, acl_text: str) -> None:
         self._note_files(acl_text)
-        for key in [key for key in self._file.changes if key[0] == Kind.USER]:
+        changes, users = self._file.changes, self._server.users
+        default = changes.get(DEFAULT_USER)
+        for key in [key for key in changes if key[0] == Kind.USER]:
             self._file.put(key, None)
-        if self.has(REQUIREPASS):  # It applies unless the ACL file has a line for the default user.
-            self._put(DEFAULT_USER, self._in_force(DEFAULT_USER))
+        if REQUIREPASS not in changes:
+            return
+        password = self._in_force(REQUIREPASS) or b""
+        if default is None or not self._is_line_unedited(default):
+            # The line is loaded after any edit of requirepass, and so is the later change.
+            self._put(REQUIREPASS, merged(REQUIREPASS, changes[REQUIREPASS], self._configured(REQUIREPASS)))
+        elif password and credentials(default.value) == [rule := password_rule(password)]:
+            # requirepass has replaced the line's password, which loading it again must not bring back.
+            users.define(DEFAULT, with_credentials(self._in_force(DEFAULT_USER) or b"", [rule]))
+        self._put(DEFAULT_USER, self._in_force(DEFAULT_USER))
 
     def drop_replaced(self) -> None:
         for key, change in [*self._file.changes.items()]:
@@ -220,14 +237,28 @@ class StoredChanges:
         changes = self._file.changes
         values = {key: merged(key, change, self._configured(key)) for key, change in changes.items()}
         if DEFAULT_USER in changes and REQUIREPASS in changes:
-            password, line = self._configured(REQUIREPASS) or b"", self._configured(DEFAULT_USER)
-            is_edited = password and base_of(REQUIREPASS, password) != changes[REQUIREPASS].base
-            is_line_older = credentials(line) == credentials(changes[DEFAULT_USER].base)
-            rule, user = password_rule(password), values[DEFAULT_USER] or b""
-            if is_edited and is_line_older and rule not in credentials(user):
+            configured, user = self._configured(REQUIREPASS) or b"", values[DEFAULT_USER] or b""
+            is_edited = base_of(REQUIREPASS, configured) != changes[REQUIREPASS].base
+            if self._is_line_unedited(changes[DEFAULT_USER]):
+                applies = is_edited and bool(configured)
+            else:  # Removing the line returns to requirepass, which a command may have replaced.
+                applies = not self._evaluation().has_default_line
+            rule = password_rule(values[REQUIREPASS] or b"")
+            if applies and rule not in credentials(user):
                 values[DEFAULT_USER] = with_credentials(user, [rule])
         for key, value in values.items():
             self._put(key, value)
+
+    def _is_line_unedited(self, default: Change) -> bool:
+        return credentials(self._configured(DEFAULT_USER)) == credentials(default.base)
+
+    def _seems_saved(self) -> bool:
+        """Whether a `user default` line only repeats requirepass, as after a save by Redis or release 2.0."""
+        options = self._configuration.options
+        if not (options.aclfile or options.user):
+            return False  # That spares most starts a second evaluation of the users.
+        rule = password_rule(self._configured(REQUIREPASS) or b"")
+        return credentials(self._configured(DEFAULT_USER)) == [rule]
 
     def _watch_requirepass(self) -> None:
         """A `user default` line overrides requirepass, and a save writes one unasked. So both are recorded
