@@ -2,13 +2,12 @@
 
 Such a request closes its connection if its acks do not arrive in time. Clients such as redis-py then resend
 it up to ten times, and unlike a dying Redis, this primary is still there to run it. So the same request is
-refused for a moment. Other requests are not, because phpredis would hide the refusal of a pipelined EXEC.
+refused for a moment, while the stall lasts. Others are not, because phpredis hides a refused EXEC.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
 from typing import Final, NamedTuple
 
 WINDOW_MS: Final = 2000
@@ -26,12 +25,9 @@ class Request(NamedTuple):
         return hash((self.user, self.database, *self.argv, *map(tuple, self.queue or ())))
 
 
-@dataclass(slots=True)
-class _TimedOut:
-    offset: int = 0
-    until_ms: int = 0
-    unanswered: int = 0
-    """The number of clients that have not resent the request yet."""
+class _TimedOut(NamedTuple):
+    offset: int
+    until_ms: int
 
 
 class Resends:
@@ -44,19 +40,15 @@ class Resends:
         self._expire(now_ms)
         for each in requests:
             key = each.fingerprint()
-            found = self._requests[key] = self._requests.pop(key, _TimedOut())
-            found.offset, found.until_ms = max(found.offset, offset), now_ms + WINDOW_MS
-            found.unanswered += 1
+            self._requests.pop(key, None)  # The oldest must stay first.
+            self._requests[key] = _TimedOut(offset, now_ms + WINDOW_MS)
             self.names.add(each.argv[0])
 
     def refuses(self, request: Request, acknowledged: int, now_ms: int) -> bool:
         """Once the replicas have caught up, the same request may be another client's, which should run."""
         self._expire(now_ms)
         found = self._requests.get(request.fingerprint()) if request.argv[0] in self.names else None
-        if found is None or (found.offset <= acknowledged and not found.unanswered):
-            return False
-        found.unanswered = max(found.unanswered - 1, 0)
-        return True
+        return found is not None and found.offset > acknowledged
 
     def _expire(self, now_ms: int) -> None:
         while self._requests and self._requests[oldest := next(iter(self._requests))].until_ms <= now_ms:

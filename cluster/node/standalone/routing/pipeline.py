@@ -250,9 +250,9 @@ class Pipeline:
             self._session.close_after_reply = True
         if [each for each in _OWN_ERRORS if each.matches(error)]:
             self._tunnels.server.statistics.count_error(error)
-        # A dead Redis sends no error either, and phpredis would take this one for an empty result.
-        is_lost = (is_uncertain(error) and error != _RESENT) or error.startswith(b"MASTERDOWN ")
-        if request.ends_connection and is_lost:
+        # phpredis would take a refused EXEC for a success, where a dead Redis gives it a connection error.
+        is_refused_exec = error.startswith(b"MASTERDOWN ") and request.argv[0].lower() == b"exec"
+        if is_refused_exec or (request.ends_connection and is_uncertain(error) and error != _RESENT):
             self._session.close_after_reply = self.replies.is_truncated = True
             return False
         return True

@@ -165,6 +165,7 @@ def test_a_transaction_for_a_dead_shard_closes_the_connection_as_a_dead_redis_wo
     cluster = Routed(standalone_wait_ms="500", cluster_require_full_coverage="no")
     cluster.shards[1].crash()
     client = cluster.plain()
+    assert client.call("BLPOP", cluster.shard_keys()[1], 0).startswith(b"MASTERDOWN")
     assert ask(client, "MULTI", f"RPUSH {cluster.shard_keys()[1]} job") == [b"OK", b"QUEUED"]
     client.send("EXEC")
     cluster.until(lambda: client.is_closed or client.replies, 5000)
