@@ -71,6 +71,10 @@ ACCESS_DIRECTIVES = frozenset(
     (*SECRET_FILES, "masteruser", "protected-mode", "acl-pubsub-default", "sentinel-require-auth")
 )
 """The passwords and access rules. A restart must never undo an acknowledged change of one."""
+CLIENT_ACCESS = ACCESS_DIRECTIVES - {"masteruser", "masterauth", "cluster-secret"}
+"""Those that a self-managing cluster shares from any port. A node needs the others to reach its peers, so
+they must be repairable on each node while the cluster can agree on nothing.
+"""
 
 _DEFAULTS = {option.attribute: option.default for option in DIRECTIVES.values()}
 _DERIVED_DEFAULTS: dict[str, Callable[[Directives], Any]] = {

@@ -34,7 +34,7 @@ class Nodes:
             )
         self.write("more.conf", "timeout 1000")
         self.write("password", "A")
-        self.write("users.acl", "")
+        self.write("users.acl", "user unused")
         self.restart()
 
     def write(self, name, text):

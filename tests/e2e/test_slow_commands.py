@@ -96,7 +96,7 @@ def test_many_short_commands_in_a_row_silence_neither_the_primary_nor_its_replic
         transaction = client.pipeline()
         for _ in range(int(4000 * NODE_TIMEOUT_MS / each_us)):
             transaction.execute_command(*invert)
-        with suppress(redis.ResponseError):  # The replica's ack comes late.
+        with suppress(redis.ConnectionError):  # The replica's ack comes late.
             transaction.set("k", "last").execute()
         until("the replica", lambda: replica.admin.pipeline([("READONLY",), ("GET", "k")])[1] == b"last", 120)
     assert cluster.replicas_of("k") == [replica]

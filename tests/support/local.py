@@ -80,9 +80,6 @@ class _ForgetfulChanges:
     def values(self):
         return {}
 
-    def is_configured(self, name, text):
-        return False
-
     def when_stored(self, done):
         done("")
 

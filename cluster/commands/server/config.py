@@ -12,14 +12,19 @@ from starling.cluster.commands.sharing import (
     shares_access,
     store_here,
 )
-from starling.cluster.core.data.shared_content import Kind
 from starling.cluster.server.context import Context
 from starling.cluster.server.redaction import may_read_secrets
 from starling.cluster.server.shared.draft import Plan
-from starling.cluster.server.shared.entries import shared_entry
 from starling.cluster.spec.command import ON_ALL_NODES, command, container
 from starling.cluster.spec.errors import LOADING, QUOTED_BYTES_MAX, SYNTAX, CommandError
-from starling.cluster.spec.options import ACCESS_DIRECTIVES, BY_NAME, SECRETS, ChangeRefused, why_not_shared
+from starling.cluster.spec.options import (
+    ACCESS_DIRECTIVES,
+    BY_NAME,
+    CLIENT_ACCESS,
+    SECRETS,
+    ChangeRefused,
+    why_not_shared,
+)
 from starling.protocol.glob import is_plain, matcher
 from starling.protocol.resp.types import OK, Reply
 
@@ -93,7 +98,7 @@ def _matching(patterns: list[bytes]) -> list[bytes]:
 def config_set(ctx: Context, *args: bytes) -> Reply:
     """Changes configuration parameters atomically."""
     settings = _settings(args)
-    wanted = {name: text for name, text in settings.items() if _is_for_cluster(ctx, BY_NAME[name].name, text)}
+    wanted = {name: text for name, text in settings.items() if _is_for_cluster(ctx, name)}
     refused = _not_shared(wanted)
     shared = {name: text for name, text in wanted.items() if name not in refused}
     plans: list[Plan] = [lambda draft: draft.set_directives(shared)] if shared else []
@@ -107,15 +112,8 @@ def config_set(ctx: Context, *args: bytes) -> Reply:
     return share_afterwards(ctx, plans, OK)
 
 
-def _is_for_cluster(ctx: Context, name: str, text: str) -> bool:
-    if is_one_server(ctx):
-        return True
-    server, core = ctx.server, ctx.server.core
-    if core is None or not (name in ACCESS_DIRECTIVES and BY_NAME[name].shared and shares_access(ctx)):
-        return False
-    # That only loads the node's own masterauth-file. Sharing the password would store it in clear text.
-    is_own = name == "masterauth" and not shared_entry(core.shared.content, (Kind.DIRECTIVE, b"masterauth"))
-    return not (is_own and server.host.local_changes.is_configured(name, text))
+def _is_for_cluster(ctx: Context, name: str) -> bool:
+    return is_one_server(ctx) or (BY_NAME[name].name in CLIENT_ACCESS and shares_access(ctx))
 
 
 def plan_set(_ctx: Context, args: tuple[bytes, ...]) -> Plan:

@@ -172,10 +172,6 @@ class StoredChanges:
     def has(self, key: Key) -> bool:
         return key in self._file.changes
 
-    def is_configured(self, name: str, text: str) -> bool:
-        self._read_files()
-        return as_text(directive_value(self._configuration.options, name)) == text
-
     def users_changed(self, names: Iterable[bytes], rules: Sequence[bytes] = ()) -> None:
         self._read_files()
         for name in names:

@@ -50,7 +50,7 @@ from starling.cluster.session.acl.rules import as_text
 from starling.cluster.session.acl.users import Users
 from starling.cluster.session.session import Session
 from starling.cluster.spec.command import CommandSpec
-from starling.cluster.spec.options import ServerOptions
+from starling.cluster.spec.options import CLIENT_ACCESS, ServerOptions
 from starling.protocol.resp.types import OK, Reply
 
 _RETRY_MS: Final = 1000
@@ -176,7 +176,9 @@ class SharedManager:
         """Returns what commands have changed on this node alone, as before its cluster managed itself."""
         stored = {} if self._core.shared.why_unavailable else self._server.host.local_changes.values()
         return {
-            key: each for key, each in stored.items() if key[0] == Kind.USER or key in self._precedence.own
+            key: each
+            for key, each in stored.items()
+            if key[0] == Kind.USER or as_text(key[1]) in CLIENT_ACCESS
         }
 
     # Applying

@@ -75,9 +75,6 @@ class LocalChanges(Protocol):
     def values(self) -> dict[Key, bytes | None]:
         """Returns the value in force for each change."""
 
-    def is_configured(self, name: str, text: str) -> bool:
-        """Whether the node's configuration, as it is on disk now, gives a directive this value."""
-
     def users_changed(self, names: Iterable[bytes], rules: Sequence[bytes] = ()) -> None:
         """Records that a command has applied these rules to the users, or has deleted them."""
 

@@ -10,7 +10,7 @@ import shlex
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 
-from starling.cluster.spec.options import ACCESS_DIRECTIVES, DIRECTIVES
+from starling.cluster.spec.options import CLIENT_ACCESS, DIRECTIVES
 from starling.tools.lib.client.connection import parse_address
 from starling.tools.lib.health.findings import Remedy
 from starling.tools.lib.settings.state import DIRECTIVE, USER, FileEntry, FileStatus, NodeSettings, is_secret
@@ -157,7 +157,7 @@ class FileDrift:
     def _is_shared(self) -> bool:
         """Whether a command changes the entry on all nodes, which any change of access does if it can."""
         kind, name = self.entry[:2]
-        is_access = kind == USER or (name in ACCESS_DIRECTIVES and DIRECTIVES[name].shared)
+        is_access = kind == USER or name in CLIENT_ACCESS
         return bool(self.entry.shared) or (self.is_managed and is_access)
 
     def _locally(self, command: str) -> str:

@@ -22,13 +22,14 @@ def needs_login(client: Client) -> bool:
 def copy_shared_passwords(member: Client, new_node: Client) -> None:
     """Defines the shared users that have passwords on a blank node, as joining would.
 
-    They are hashes, which admit no node, so it also gets the password of this login. A node that would serve
-    the data without a login gets none.
+    They are hashes, which admit no node, so it also gets requirepass and the password of this login. A node
+    that would serve the data without a login gets none.
     """
     try:
         shared = read_shared(member, "USER") if _lacks_bus_secret(member) else {}
         if not shared or any("handshake" not in each.flags for each in view(new_node)[1:]):
             return
+        passwords = {member.password, config(member, "requirepass") or ""} - {""}
         was_open = not needs_login(new_node)
     except ServerError:
         return  # Redis shares nothing, or the user may not read it. The node's own password may do.
@@ -37,7 +38,7 @@ def copy_shared_passwords(member: Client, new_node: Client) -> None:
     # The default user comes last, because its rules may take this connection's permissions.
     keys = sorted(shared, key=lambda key: key[1] == "default")
     requests = [
-        (*command_for(*key, rules), *[">" + member.password] * accepts(rules, member.password))
+        (*command_for(*key, rules), *(">" + each for each in sorted(passwords) if accepts(rules, each)))
         for key in keys
         if " #" in (rules := shared[key] or "")
     ]

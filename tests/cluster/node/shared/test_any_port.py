@@ -142,3 +142,10 @@ def test_acl_save_does_not_hide_a_later_edit_of_requirepass(configured):
     for how in ("clean", "blank"):
         cluster.roll(how)
         assert cluster.valid() == ["B"] * 3
+
+
+def test_a_nodes_own_login_is_stored_for_that_node_alone(configured):
+    cluster = configured()
+    cluster.do("CONFIG SET masterauth mine", cluster.replica)
+    cluster.roll("crash")
+    assert sorted(cluster.values("masterauth")) == ["any", "any", "mine"]

@@ -184,7 +184,6 @@ def test_a_replica_without_a_login_is_explained(starling, monkeypatch):
     for host in shard.hosts:
         assert host.call("ACL", "SETUSER", "default", ">PASSWORD") == b"OK"
     shard.restart(shard.replica)
-    assert shard.replica.call("ACL", "SETUSER", "default", ">PASSWORD") == b"OK"
     shard.run(8000)
     assert "masterauth is not set" in starling(shard, f"status {at(shard.primary)}").out
 

@@ -235,7 +235,8 @@ def test_protected_mode_is_lifted_as_advised(starling, kind):
     cluster = kind()
     # Protected mode spares established connections, as it does local ones.
     local = [cluster.client(host.host) for host in cluster.hosts]
-    local[cluster.hosts.index(cluster.primary)].call("CONFIG", "SET", "protected-mode", "yes")
+    assert [each.call("PING") for each in local] == [b"PONG"] * len(local)
+    cluster.primary.node.options.protected_mode = True  # As its files would; a command is refused.
     cluster.replica.call("CLIENT", "KILL", "TYPE", "master")
     cluster.run(1500)
     assert "protected mode" in starling(cluster, f"check {at(cluster.replica)}", code=1).out
