@@ -116,7 +116,11 @@ def test_a_refused_write_without_the_write_flag_changes_nothing(name):
         pair = Pair(WRITES[name], "READONLY", size)
         before = content(pair.primary)
         pair.call("CLIENT", "PAUSE", 1000, "WRITE")
-        assert pair.call("CUSTOM", "k").startswith(b"TRYAGAIN")
+        # After ctx.changed(), the node cannot promise that nothing has changed.
+        may_report = name in ("changed", "error reply", "exception")
+        code, text = pair.call("CUSTOM", "k").split(b" ", 1)
+        assert text.startswith(b"Writes are paused")
+        assert code == b"TRYAGAIN" or (may_report and code == b"UNCERTAIN")
         assert content(pair.primary) == before
         assert pair.replicate() == []
 

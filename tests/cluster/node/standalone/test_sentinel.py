@@ -234,8 +234,7 @@ def test_discovery_needs_no_password_but_a_failover_does():
 
 def test_protected_mode_applies():
     cluster = monitored()
-    admin = cluster.client(cluster.replica.host)
-    admin.call("CONFIG", "SET", "protected-mode", "yes")
+    cluster.replica.node.options.protected_mode = True  # As its files would; a command is refused.
     assert Client(cluster, cluster.replica, SENTINEL).reply().startswith(b"DENIED")
 
 
