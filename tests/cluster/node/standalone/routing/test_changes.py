@@ -189,9 +189,10 @@ def test_an_owner_needs_no_port_but_keeps_its_protection():
     assert not owner.core.settings.relay_key
     assert cluster.plain().call("INCR", key) == 1
     admin = cluster.client(owner.host)
-    admin.call("CONFIG", "SET", "protected-mode", "yes")
+    assert admin.call("PING") == b"PONG"
+    owner.node.options.protected_mode = True  # As its files would; a command is shared.
     assert cluster.plain().call("INCR", key).startswith(b"DENIED")
-    admin.call("CONFIG", "SET", "requirepass", "local")
+    owner.node.server.users.require_password("local")
     assert cluster.plain().call("INCR", key).startswith(b"NOPERM")
     assert admin.call("GET", key) == b"1"
 
