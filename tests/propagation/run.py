@@ -283,7 +283,10 @@ class Run:
 
     def start_migration(self, _step: Step) -> None:
         if self._history.mode == "sharded":
-            self._cluster.send(self._target().host, "CLUSTER", "MIGRATION", "IMPORT", "0", "0")
+            target = self._target()
+            if not any(task.is_running for task in target.node.cluster.migrations.tasks()):
+                self._cluster.send(target.host, "FUNCTION", "FLUSH")  # It would keep its own versions.
+            self._cluster.send(target.host, "CLUSTER", "MIGRATION", "IMPORT", "0", "0")
 
     def finish_migration(self, _step: Step) -> None:
         """Compares the source when it stops serving the slot with the target when it owns it."""

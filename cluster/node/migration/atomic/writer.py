@@ -30,6 +30,8 @@ class ImportWriter:
     def __init__(self, server: Server, engine: Engine) -> None:
         self._server = server
         self._engine = engine
+        self._offered: set[bytes] = set()
+        """The code of each library that the source has sent."""
 
     def apply(self, data: bytes) -> None:
         """Executes encoded commands. The replicas and the AOF get the same bytes."""
@@ -61,10 +63,14 @@ class ImportWriter:
             self._propagate(data)
 
     def load_library(self, code: bytes, *, replaces: bool) -> None:
-        """Adds a function library. Without `replaces`, another one of the same name stays."""
+        """Adds a function library. Without `replaces`, it replaces only a version that the source has sent
+        too, and has changed since.
+        """
         libraries = self._server.scripting.libraries
+        self._offered.add(code)
         with suppress(ShebangError):  # FUNCTION LOAD reports it.
-            if not replaces and library_name(code) in libraries.by_name:
+            present = libraries.by_name.get(library_name(code))
+            if not (replaces or present is None or present.code in self._offered):
                 return
         if code not in libraries.codes():
             self.apply(encode_command([b"FUNCTION", b"LOAD", b"REPLACE", code]))

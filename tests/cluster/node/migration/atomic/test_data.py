@@ -110,6 +110,17 @@ def test_functions_are_copied_even_if_they_are_loaded_during_the_move():
     assert len(moving.target_replica.call("FUNCTION", "LIST")) == 2
 
 
+def test_a_library_that_the_move_has_brought_follows_the_source():
+    moving = Moving()
+    moving.source.call("FUNCTION", "LOAD", LIBRARY.format("first"))
+    moving.start_slowly()
+    for name in ("second", "third"):
+        assert moving.source.call("FUNCTION", "LOAD", "REPLACE", LIBRARY.format(name)) == b"lib"
+    moving.speed_up()
+    moving.complete()
+    assert moving.target.call("FCALL", "third", "1", TAG) == 1
+
+
 def test_a_function_name_that_is_taken_on_the_target_fails_the_move(moving):
     moving.fill(5)
     moving.source.call("FUNCTION", "LOAD", LIBRARY.format("f"))

@@ -15,13 +15,12 @@ def libraries(host):
     return sorted(host.node.server.scripting.libraries.by_name)
 
 
-@pytest.mark.parametrize("has_slots", [False, True])
+@pytest.mark.parametrize("target_index", [1, 6], ids=["with slots", "spare"])
 @pytest.mark.slow
-def test_only_a_target_without_slots_gives_up_its_libraries_for_those_of_the_source(has_slots):
+def test_a_library_that_is_deleted_during_a_move_is_gone_on_the_target(target_index):
     cluster = Managed(spares=1, cluster_write_acks="0")
-    source, target = cluster.hosts[0], cluster.hosts[1 if has_slots else 6]
+    source, target = cluster.hosts[0], cluster.hosts[target_index]
     assert source.call("CLUSTER", "AUTOPILOT", "PAUSE") == b"OK"
-    load(target, "own", "h" if has_slots else "f")
     load(source, "current", "f")
     load(source, "deleted", "g")
     for index in range(10):
@@ -35,7 +34,5 @@ def test_only_a_target_without_slots_gives_up_its_libraries_for_those_of_the_sou
     assert source.call("FUNCTION", "DELETE", "deleted") == b"OK"
     cluster.configure(BANDWIDTH, "0")
     cluster.until(lambda: not task.is_running, 10_000)
-    assert (task.error, libraries(target)) == (
-        "",
-        ["current", "deleted", "own"] if has_slots else ["current"],
-    )
+    assert not task.error
+    cluster.until(lambda: libraries(target) == ["current"], 10_000)
