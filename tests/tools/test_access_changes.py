@@ -158,6 +158,8 @@ def test_a_saved_default_user_does_not_hide_a_later_edit_of_requirepass(launch, 
         ("A", "line C, restart, edit B", "C"),
         ("A", "set B, save, restart, line", "B"),
         ("A", "save, edit B, setuser C", "C"),
+        ("A", "save, set B, add C, load", "B"),
+        ("", "save, set B, add C, load", "B"),
     ],
 )
 def test_the_latest_source_of_the_default_password_wins(launch, tmp_path, first, steps, passwords):
@@ -167,6 +169,7 @@ def test_the_latest_source_of_the_default_password_wins(launch, tmp_path, first,
     server = launch("starling", config=config, real_defaults=True)
     requests = {"save": "ACL SAVE", "load": "ACL LOAD", "rewrite": "CONFIG REWRITE"}
     requests |= {"set": "CONFIG SET requirepass {}", "setuser": "ACL SETUSER default resetpass >{}"}
+    requests["add"] = "ACL SETUSER default >{}"
     for step, _, password in (each.partition(" ") for each in f"{steps}, restart".split(", ")):
         if step == "restart":
             restart(server)

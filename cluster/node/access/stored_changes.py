@@ -197,9 +197,10 @@ class StoredChanges:
         if default is None or not self._is_line_unedited(default):
             # The line is loaded after any edit of requirepass, and so is the later change.
             self._put(REQUIREPASS, merged(REQUIREPASS, changes[REQUIREPASS], self._configured(REQUIREPASS)))
-        elif password and credentials(default.value) == [rule := password_rule(password)]:
-            # requirepass has replaced the line's password, which loading it again must not bring back.
-            users.define(DEFAULT, with_credentials(self._in_force(DEFAULT_USER) or b"", [rule]))
+        elif password and (rule := password_rule(password)) in (held := credentials(default.value)):
+            # If requirepass has replaced the line's passwords, loading it again must not bring them back.
+            if held == [rule] or rule not in credentials(default.base):
+                users.define(DEFAULT, with_credentials(self._in_force(DEFAULT_USER) or b"", [rule]))
         self._put(DEFAULT_USER, self._in_force(DEFAULT_USER))
 
     def drop_replaced(self) -> None:
