@@ -197,10 +197,9 @@ class StoredChanges:
         if default is None or not self._is_line_unedited(default):
             # The line is loaded after any edit of requirepass, and so is the later change.
             self._put(REQUIREPASS, merged(REQUIREPASS, changes[REQUIREPASS], self._configured(REQUIREPASS)))
-        elif password and (rule := password_rule(password)) in (held := credentials(default.value)):
-            # If requirepass has replaced the line's passwords, loading it again must not bring them back.
-            if held == [rule] or rule not in credentials(default.base):
-                users.define(DEFAULT, with_credentials(self._in_force(DEFAULT_USER) or b"", [rule]))
+        elif password and _has_replaced_line(default, rule := password_rule(password)):
+            # Loading the line again must not bring its passwords back.
+            users.define(DEFAULT, with_credentials(self._in_force(DEFAULT_USER) or b"", [rule]))
         self._put(DEFAULT_USER, self._in_force(DEFAULT_USER))
 
     def drop_replaced(self) -> None:
@@ -321,3 +320,9 @@ class StoredChanges:
         wait(wait_ms)
         with suppress(UserError, IndexError):
             self._take(found[0])
+
+
+def _has_replaced_line(default: Change, rule: bytes) -> bool:
+    """Whether the password of requirepass, as `rule`, has replaced those of the `user default` line."""
+    held = credentials(default.value)
+    return held == [rule] or (rule in held and rule not in credentials(default.base))
