@@ -22,8 +22,8 @@ from starling.cluster.node.core.nodes_conf import load_core
 from starling.cluster.node.lifecycle.shutdown import Shutdown
 from starling.cluster.node.migration.atomic.manager import Migrations
 from starling.cluster.node.migration.keys.setslot_replies import OpenSlots
-from starling.cluster.node.persistence.aof_folder import AofFolder
-from starling.cluster.node.persistence.data_proof import DataProof
+from starling.cluster.node.persistence.aof.data_proof import DataProof
+from starling.cluster.node.persistence.directory.aof_folder import AofFolder
 from starling.cluster.node.replication.admission import describe_data
 from starling.cluster.node.runtime.background import Background
 from starling.cluster.node.runtime.hooks import RequestHooks

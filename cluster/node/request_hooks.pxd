@@ -3,7 +3,7 @@ cimport cython
 from starling.cluster.core.data.count cimport Count
 from starling.cluster.engine.reply_rules cimport ReplyRules
 from starling.cluster.engine.write_acks cimport WriteAcks
-from starling.cluster.node.persistence.aof cimport AofWriter
+from starling.cluster.node.persistence.aof.writer cimport AofWriter
 from starling.cluster.server.server cimport Server
 from starling.cluster.server.stored_writes cimport StoredWrites
 

@@ -16,7 +16,7 @@ from starling.cluster.engine.reply_rules import ReplyRules
 from starling.cluster.engine.write_acks import WriteAcks
 from starling.cluster.node.cluster_parts import ClusterParts
 from starling.cluster.node.migration.keys.migrate import Transfers
-from starling.cluster.node.persistence.aof import WAITING
+from starling.cluster.node.persistence.aof.writer import WAITING
 from starling.cluster.node.persistence.parts import Persistence
 from starling.cluster.node.replication.replicas import ReplicaLinks
 from starling.cluster.node.world import World

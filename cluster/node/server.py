@@ -41,8 +41,8 @@ from starling.cluster.node.lifecycle.stuck_scripts import StuckScripts
 from starling.cluster.node.migration.keys.migrate import Transfers
 from starling.cluster.node.monitoring.info import NodeInfo
 from starling.cluster.node.os.cgroup import fits_cgroup
-from starling.cluster.node.persistence.aof_folder import AofFolder
-from starling.cluster.node.persistence.claims import FileClaims
+from starling.cluster.node.persistence.directory.aof_folder import AofFolder
+from starling.cluster.node.persistence.directory.claims import FileClaims
 from starling.cluster.node.persistence.loading import LoadError
 from starling.cluster.node.persistence.parts import Persistence
 from starling.cluster.node.replication.failover import CoordinatedFailover

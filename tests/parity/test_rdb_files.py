@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from starling.cluster.node.persistence.rdb import PART_BYTES
+from starling.cluster.node.persistence.snapshots.rdb import PART_BYTES
 from starling.protocol.rdb import codes
 from tests.protocol.rdb.framing import file
 from tests.protocol.rdb.kinds import EVERY_KIND

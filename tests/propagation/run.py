@@ -11,7 +11,7 @@ from unittest.mock import patch
 
 from starling.cluster.node.migration.atomic import snapshot
 from starling.cluster.node.migration.atomic.exporting import ExportJob
-from starling.cluster.node.persistence.aof import ON
+from starling.cluster.node.persistence.aof.writer import ON
 from starling.cluster.node.server import ServerNode
 from starling.cluster.scripting import time_slices
 from starling.cluster.server.memory_accounting import Allocated

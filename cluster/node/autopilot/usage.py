@@ -23,7 +23,7 @@ from starling.cluster.node.autopilot.slot_sizes import measure_slot
 from starling.cluster.node.migration.atomic.admission import evictable_share
 from starling.cluster.node.migration.atomic.manager import Migrations
 from starling.cluster.node.os.cgroup import cgroup_memory
-from starling.cluster.node.persistence.rdb import RdbPersistence
+from starling.cluster.node.persistence.snapshots.rdb import RdbPersistence
 from starling.cluster.node.runtime.background import Background
 from starling.cluster.node.world import World
 from starling.cluster.server.migration.slot_keys import slot_counter, used_databases

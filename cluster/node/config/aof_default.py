@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from starling.cluster.node.persistence.aof_folder import AofFolder, AofFolderError
+from starling.cluster.node.persistence.directory.aof_folder import AofFolder, AofFolderError
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.spec.options import ServerOptions
 

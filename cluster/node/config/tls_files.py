@@ -6,7 +6,7 @@ from typing import Protocol
 
 from starling.cluster.core.core import Core
 from starling.cluster.node.bus.bus import Bus
-from starling.cluster.node.persistence.data_proof import DataProof
+from starling.cluster.node.persistence.aof.data_proof import DataProof
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.standalone.port import StandalonePort
 from starling.cluster.node.world import TlsError, World

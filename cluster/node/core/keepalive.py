@@ -21,7 +21,7 @@ from starling.cluster.node.core.driver import CoreDriver
 from starling.cluster.node.lifecycle.stuck_scripts import script_timeout_ms
 from starling.cluster.node.os.busy_timer import BusyTimer
 from starling.cluster.node.os.world import OsWorld
-from starling.cluster.node.persistence.data_set import DataSet
+from starling.cluster.node.persistence.start.data_set import DataSet
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.server.server import Server
 

@@ -15,7 +15,7 @@ from starling.cluster.core.admin_commands import CommandRefused
 from starling.cluster.core.core import Core
 from starling.cluster.engine.engine import Engine
 from starling.cluster.node.migration.durability import may_write, responsive_replicas
-from starling.cluster.node.persistence.aof import ON
+from starling.cluster.node.persistence.aof.writer import ON
 from starling.cluster.node.persistence.parts import Persistence
 from starling.cluster.node.world import World
 from starling.cluster.server.server import Server

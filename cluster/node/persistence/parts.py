@@ -6,15 +6,15 @@ from functools import partial
 from typing import Protocol
 
 from starling.cluster.engine.engine import Engine
-from starling.cluster.node.persistence.aof import AofHost, AofWriter
-from starling.cluster.node.persistence.aof_rewrite import AofRewriter
-from starling.cluster.node.persistence.child_progress import ChildTracker
-from starling.cluster.node.persistence.claims import FileClaims
-from starling.cluster.node.persistence.data_set import DataSet
+from starling.cluster.node.persistence.aof.rewrite import AofRewriter
+from starling.cluster.node.persistence.aof.writer import AofHost, AofWriter
+from starling.cluster.node.persistence.directory.claims import FileClaims
 from starling.cluster.node.persistence.loading import Loading
-from starling.cluster.node.persistence.rdb import RdbHost, RdbPersistence
-from starling.cluster.node.persistence.set_aside import DataArchiver
-from starling.cluster.node.persistence.set_aside_snapshots import SetAsideSnapshots
+from starling.cluster.node.persistence.removed_data import DataArchiver
+from starling.cluster.node.persistence.snapshots.child_progress import ChildTracker
+from starling.cluster.node.persistence.snapshots.rdb import RdbHost, RdbPersistence
+from starling.cluster.node.persistence.snapshots.set_aside import SetAsideSnapshots
+from starling.cluster.node.persistence.start.data_set import DataSet
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.world import World
 from starling.cluster.server.server import Server
@@ -42,7 +42,15 @@ class Persistence:
         self.aof = AofWriter(world, log, server, claims.folder, children, host)
         aux = partial(_rdb_aux, server)
         self.rdb = RdbPersistence(
-            world, log, server, aux, children, self.aof.backlog, lambda: self.aof_rewriter, host, claims
+            world,
+            log,
+            server,
+            aux,
+            children,
+            self.aof.backlog.free_disk,
+            lambda: self.aof_rewriter,
+            host,
+            claims,
         )
         self.aof_rewriter: AofRewriter = AofRewriter(world, log, server, self.aof, self.rdb)
         self.data_set = DataSet(

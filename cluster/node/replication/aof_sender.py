@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
-from starling.cluster.node.persistence.aof_segments import WINDOW_BYTES
+from starling.cluster.node.persistence.aof.segments import WINDOW_BYTES
 from starling.cluster.node.replication.channel import ReplicaChannel
 from starling.cluster.node.replication.host import ReplicaHost
 from starling.cluster.node.replication.sync_sender import POLL_MS

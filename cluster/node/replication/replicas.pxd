@@ -3,7 +3,7 @@ cimport cython
 from starling.cluster.engine.write_acks cimport WriteAcks
 from starling.cluster.node.clients.connections cimport ClientConnection
 from starling.cluster.node.clients.registry cimport Clients
-from starling.cluster.node.persistence.aof_positions cimport PositionAnnotations
+from starling.cluster.node.persistence.aof.positions cimport PositionAnnotations
 from starling.cluster.node.replication.channel cimport ReplicaChannel
 from starling.cluster.replication.backlog cimport Backlog
 from starling.cluster.replication.primary_side cimport PrimarySide

@@ -18,7 +18,7 @@ Only a node that leaves its shard cancels the load.
 If the node is promoted after a failed load, it loads the snapshot again, or else its old AOF, and exits if it
 cannot. It continues without data only if the snapshot is corrupt and it has no AOF.
 
-Data that the cluster has given up is saved before it is discarded (persistence/set_aside_snapshots.py).
+Data that the cluster has given up is saved before it is discarded (persistence/snapshots/set_aside.py).
 
 With save points and no AOF, the sync ends when the received file is durable, and a diskless load is followed
 by a background save.
@@ -33,7 +33,7 @@ from typing import Protocol
 from starling.cluster.node.persistence.delays import slowed
 from starling.cluster.node.persistence.loading import LoadError, Work, finish_rdb
 from starling.cluster.node.persistence.parts import Persistence
-from starling.cluster.node.persistence.rdb import DATABASES_FIELD
+from starling.cluster.node.persistence.snapshots.rdb import DATABASES_FIELD
 from starling.cluster.node.runtime.errors import RESOURCE_ERRORS, error_text
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.world import AppendFile, Link, World

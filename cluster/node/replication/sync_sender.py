@@ -17,7 +17,7 @@ from collections.abc import Callable, Iterator
 from functools import partial
 
 from starling.cluster.node.clients.connections import ClientConnection
-from starling.cluster.node.persistence.child_progress import RDB
+from starling.cluster.node.persistence.snapshots.child_progress import RDB
 from starling.cluster.node.replication.channel import ReplicaChannel
 from starling.cluster.node.replication.host import ReplicaHost
 from starling.cluster.node.replication.sync_sharing import Lag, gathering_ms, is_server

@@ -8,7 +8,7 @@ from typing import Final
 from starling.cluster.core.data.shared_content import Content, Key, Kind
 from starling.cluster.node.config.aof_default import keep_existing_aof
 from starling.cluster.node.config.changes import ConfigChanges
-from starling.cluster.node.persistence.aof_folder import AofFolder, AofFolderError
+from starling.cluster.node.persistence.directory.aof_folder import AofFolder, AofFolderError
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.shared.precedence import Precedence
 from starling.cluster.server.server import Server

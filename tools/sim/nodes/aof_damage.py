@@ -8,7 +8,7 @@ from contextlib import suppress
 from typing import Literal
 from zlib import crc32
 
-from starling.cluster.node.persistence.file_choice import RdbHead
+from starling.cluster.node.persistence.directory.file_choice import RdbHead
 from starling.protocol.aof import AofReader, CorruptAof
 from starling.protocol.aof_manifest import parse_manifest
 from starling.protocol.aof_trailers import REPAIRED, SEED_FIELD, SEED_LINE, checksum_line, crc_after_rdb

@@ -20,8 +20,8 @@ from starling.cluster.node.migration.atomic.admission import index_bytes_per_key
 from starling.cluster.node.migration.atomic.bandwidth import Bandwidth
 from starling.cluster.node.migration.atomic.job import CLOSE_WAIT_MS, KEEPALIVE_MS, TRANSIENT, Job, JobContext
 from starling.cluster.node.migration.atomic.snapshot import snapshot_frames
-from starling.cluster.node.persistence.child_progress import ChildProgress
-from starling.cluster.node.persistence.rdb import RdbPersistence
+from starling.cluster.node.persistence.snapshots.child_progress import ChildProgress
+from starling.cluster.node.persistence.snapshots.rdb import RdbPersistence
 from starling.cluster.node.runtime.errors import RESOURCE_ERRORS, error_text
 from starling.cluster.node.world import Child
 from starling.cluster.server.migration.slot_keys import slot_counter, used_databases

@@ -25,7 +25,7 @@ from starling.cluster.node.migration.atomic.trimming import delete_keys
 from starling.cluster.node.migration.atomic.writer import ImportWriter
 from starling.cluster.node.migration.saving import ImportSaver
 from starling.cluster.node.os.cgroup import cgroup_memory
-from starling.cluster.node.persistence.aof import AofWriter
+from starling.cluster.node.persistence.aof.writer import AofWriter
 from starling.cluster.server.migration.slot_keys import used_databases
 from starling.cluster.server.migration.tasks import MigrationTask, TaskState
 from starling.protocol.gossip import slotset

@@ -10,7 +10,7 @@ from itertools import product
 
 from starling.cluster.core.server_reports import KeysLoaded
 from starling.cluster.engine.engine import Engine
-from starling.cluster.node.persistence.set_aside_snapshots import SetAsideSnapshots
+from starling.cluster.node.persistence.snapshots.set_aside import SetAsideSnapshots
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.world import Timer, World
 from starling.cluster.server.migration.slot_keys import slot_counter, used_databases

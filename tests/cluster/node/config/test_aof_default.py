@@ -6,7 +6,7 @@ import pytest
 
 from starling.cluster.node.clients.ports import StartError
 from starling.cluster.node.config import file as config_file
-from starling.cluster.node.persistence.aof import ON, WAITING
+from starling.cluster.node.persistence.aof.writer import ON, WAITING
 from starling.cluster.spec.options import ServerOptions
 from tests.cluster.node.shared.cluster import Sharing
 from tests.cluster.node.simulated import Cluster, synced_pair

@@ -43,7 +43,7 @@ def test_a_link_is_not_interrupted_inside_its_tls_calls():
 
 def test_a_save_in_compiled_code_is_interrupted():
     files = "starling.cluster.node.os.files"
-    assert is_interruptible(stack("starling.cluster.node.persistence.rdb", files))
+    assert is_interruptible(stack("starling.cluster.node.persistence.snapshots.rdb", files))
 
 
 def test_the_listed_module_names_exist():

@@ -2,7 +2,7 @@
 
 import pytest
 
-from starling.cluster.node.persistence import aof
+from starling.cluster.node.persistence.aof import writer as aof
 from starling.protocol.resp.types import ErrorReply
 from tests.cluster.node.lifecycle.durable import OTHER, assert_recovers, await_writable, is_in_sync, running
 from tests.cluster.node.lifecycle.sickness import fail_saves, health

@@ -3,7 +3,7 @@
 import pytest
 from greenlet import getcurrent
 
-from starling.cluster.node.persistence import aof
+from starling.cluster.node.persistence.aof import writer as aof
 from starling.tools.sim.nodes.files import SimAppendFile
 from tests.cluster.node.endpoints import Connection
 from tests.cluster.node.lifecycle.durable import OTHER, assert_recovers, await_writable, is_in_sync, running

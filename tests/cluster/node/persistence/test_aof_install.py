@@ -2,7 +2,7 @@
 
 import pytest
 
-from starling.cluster.node.persistence.aof_next import NextIncrement
+from starling.cluster.node.persistence.aof.next_file import NextIncrement
 from tests.cluster.node.persistence.writer import Writer
 
 MANIFEST = "appendonlydir/appendonly.aof.manifest"

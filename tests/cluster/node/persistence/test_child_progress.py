@@ -1,6 +1,6 @@
 from __future__ import annotations
 
-from starling.cluster.node.persistence.child_progress import AOF, RDB, ChildTracker
+from starling.cluster.node.persistence.snapshots.child_progress import AOF, RDB, ChildTracker
 from tests.cluster.node.single import SingleNode
 
 

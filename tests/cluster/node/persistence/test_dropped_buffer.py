@@ -2,7 +2,7 @@
 
 import pytest
 
-from starling.cluster.node.persistence import aof
+from starling.cluster.node.persistence.aof import writer as aof
 from starling.protocol.data_state import DataState
 from tests.cluster.node.endpoints import Connection
 from tests.cluster.node.simulated import (

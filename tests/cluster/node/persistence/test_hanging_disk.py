@@ -4,7 +4,7 @@ import shlex
 
 import pytest
 
-from starling.cluster.node.persistence import aof
+from starling.cluster.node.persistence.aof import writer as aof
 from tests.cluster.node.persistence.durable import NOT_STORED, Node
 from tests.cluster.node.simulated import config_set, hold_batches, hold_children, is_error
 

@@ -7,7 +7,7 @@ import random
 
 import pytest
 
-from starling.cluster.node.persistence.set_aside import COPIES_MAX
+from starling.cluster.node.persistence.removed_data import COPIES_MAX
 from starling.tools.sim.nodes.cluster import SimHost
 from tests.cluster.core.discovery.seeded import LIMIT_MS, Seeded, core, remove, restart
 from tests.cluster.node.simulated import logged

@@ -2,7 +2,7 @@
 
 import pytest
 
-from starling.cluster.node.persistence.set_aside_snapshots import SNAPSHOTS_MAX
+from starling.cluster.node.persistence.snapshots.set_aside import SNAPSHOTS_MAX
 from tests.cluster.node.replication.shard import KEY, TIMEOUT_MS, Shard
 from tests.cluster.node.simulated import hold_children, logged
 

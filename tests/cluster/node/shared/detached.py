@@ -18,7 +18,7 @@ from starling.cluster.node.access.stored_changes import StoredChanges
 from starling.cluster.node.config.acl_file import load_users
 from starling.cluster.node.config.sources import Configuration
 from starling.cluster.node.engine_host import NodeEngineHost, ProcessInfo
-from starling.cluster.node.persistence.aof_folder import AofFolder
+from starling.cluster.node.persistence.directory.aof_folder import AofFolder
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.shared.directives import preset_directives
 from starling.cluster.node.shared.join_passwords import JoinPasswords, password_hashes

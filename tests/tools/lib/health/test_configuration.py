@@ -6,7 +6,7 @@ from hashlib import sha256
 
 import pytest
 
-from starling.cluster.node.persistence import aof
+from starling.cluster.node.persistence.aof import writer as aof
 from starling.tools.lib.health.file_remedies import quoted
 from starling.tools.lib.health.files import file_findings
 from starling.tools.lib.settings.state import DIRECTIVE, FileEntry, FileStatus, NodeSettings

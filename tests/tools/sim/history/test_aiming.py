@@ -11,7 +11,7 @@ import pytest
 from starling.cluster.core.failover.voter_lists.voter_agreement import VoterAgreement
 from starling.cluster.core.failover.write_acks.read_lease import ReadLease
 from starling.cluster.engine import unsafe_writes
-from starling.cluster.node.persistence.data_set import DataSet
+from starling.cluster.node.persistence.start.data_set import DataSet
 from starling.cluster.node.server import ServerNode
 from starling.tools.sim.autopilot.run import try_autopilot
 from starling.tools.sim.history import aiming

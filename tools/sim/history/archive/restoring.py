@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from functools import cache
 from typing import Any
 
-from starling.cluster.node.persistence.aof_replay import AofReplay
+from starling.cluster.node.persistence.start.aof_replay import AofReplay
 from starling.cluster.server.migration.slot_keys import used_databases
 from starling.cluster.store.json.document import Document
 from starling.protocol.aof import AofReader

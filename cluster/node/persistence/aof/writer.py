@@ -26,14 +26,14 @@ from functools import partial
 from typing import Final, Protocol
 
 from starling.cluster.node.attachment import Attachment
-from starling.cluster.node.persistence.ack_log import AckLog
-from starling.cluster.node.persistence.aof_backlog import AofBacklog
-from starling.cluster.node.persistence.aof_folder import AofFolder
-from starling.cluster.node.persistence.aof_next import NextIncrement
-from starling.cluster.node.persistence.aof_positions import PositionAnnotations
-from starling.cluster.node.persistence.aof_store import AofStore
-from starling.cluster.node.persistence.child_progress import ChildTracker
-from starling.cluster.node.persistence.saved_writes import SavedWrites
+from starling.cluster.node.persistence.aof.ack_log import AckLog
+from starling.cluster.node.persistence.aof.backlog import AofBacklog
+from starling.cluster.node.persistence.aof.next_file import NextIncrement
+from starling.cluster.node.persistence.aof.positions import PositionAnnotations
+from starling.cluster.node.persistence.aof.saved_writes import SavedWrites
+from starling.cluster.node.persistence.aof.store import AofStore
+from starling.cluster.node.persistence.directory.aof_folder import AofFolder
+from starling.cluster.node.persistence.snapshots.child_progress import ChildTracker
 from starling.cluster.node.runtime.errors import RESOURCE_ERRORS, error_text
 from starling.cluster.node.runtime.log import Log, Throttle
 from starling.cluster.node.world import AppendFile, World

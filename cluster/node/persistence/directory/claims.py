@@ -10,15 +10,15 @@ import errno
 from collections.abc import Callable
 from contextlib import suppress
 
-from starling.cluster.node.persistence.aof_folder import AofFolder
-from starling.cluster.node.persistence.neighbors import (
+from starling.cluster.node.persistence.directory.aof_folder import AofFolder
+from starling.cluster.node.persistence.directory.neighbors import (
     Neighbors,
     client_port,
     config_file,
     second_folder,
     states_appendonly,
 )
-from starling.cluster.node.persistence.owner_file import (
+from starling.cluster.node.persistence.directory.owner_file import (
     UNREADABLE,
     Owner,
     OwnerWriter,

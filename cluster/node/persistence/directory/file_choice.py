@@ -16,10 +16,9 @@ from contextlib import suppress
 from typing import Final, NamedTuple
 from zlib import crc32
 
-from starling.cluster.node.persistence.aof import ON, AofWriter
-from starling.cluster.node.persistence.aof_folder import AofFolder
-from starling.cluster.node.persistence.owner_file import UNREADABLE, SeenSnapshot, fingerprint
-from starling.cluster.node.persistence.rdb import DEFAULT_NAME, NAME_FIELD
+from starling.cluster.node.persistence.directory.aof_folder import AofFolder
+from starling.cluster.node.persistence.directory.owner_file import UNREADABLE, SeenSnapshot, fingerprint
+from starling.cluster.node.persistence.snapshots.rdb import DEFAULT_NAME, NAME_FIELD
 from starling.cluster.node.runtime.errors import RESOURCE_ERRORS
 from starling.cluster.node.world import Files
 from starling.cluster.spec.options import ServerOptions
@@ -66,14 +65,15 @@ class AofRecord(NamedTuple):
     is_same: bool = False
 
 
-def describe_aof(aof: AofWriter, pending_bytes: int) -> dict[bytes, bytes]:
-    """Returns the auxiliary field for a snapshot that is taken now, if there is an AOF."""
-    folder, files = aof.folder, aof.folder.manifest.files
-    if not files:
+def describe_aof(folder: AofFolder, open_bytes: int | None) -> dict[bytes, bytes]:
+    """Returns the auxiliary field for a snapshot that is taken now, if there is an AOF. `open_bytes` is the
+    size of an AOF that is in use, with its buffer.
+    """
+    if not folder.manifest.files:
         return {}
     try:
-        if aof.state == ON:  # The files grow while a child reads them.
-            state, size_bytes = b"on", aof.size_bytes + pending_bytes
+        if open_bytes is not None:  # The files grow while a child reads them.
+            state, size_bytes = b"on", open_bytes
         else:
             kept = b"outdated" if folder.is_outdated else b"unloaded"
             state, size_bytes = kept if folder.must_keep else b"off", folder.total_bytes()

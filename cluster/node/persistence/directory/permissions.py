@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import re
 
-from starling.cluster.node.persistence.aof_folder import AofFolder
+from starling.cluster.node.persistence.directory.aof_folder import AofFolder
 from starling.cluster.node.runtime.errors import RESOURCE_ERRORS, error_text
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.spec.options import ServerOptions

@@ -1,8 +1,8 @@
 cimport cython
 
 from starling.cluster.core.data.count cimport Count
-from starling.cluster.node.persistence.ack_log cimport AckLog
-from starling.cluster.node.persistence.aof cimport AofWriter
+from starling.cluster.node.persistence.aof.ack_log cimport AckLog
+from starling.cluster.node.persistence.aof.writer cimport AofWriter
 from starling.cluster.replication.replication cimport Replication
 from starling.cluster.server.aof_buffer cimport AofBuffer
 

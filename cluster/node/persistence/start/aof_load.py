@@ -12,12 +12,12 @@ import shlex
 from collections.abc import Generator, Iterator
 
 from starling.cluster.engine.engine import Engine
-from starling.cluster.node.persistence.aof_folder import AofFolder, AofFolderError
-from starling.cluster.node.persistence.aof_replay import AofReplay
-from starling.cluster.node.persistence.aof_segments import last_checkpoint
-from starling.cluster.node.persistence.aof_tail import bytes_of, cut_tail, examine_file
+from starling.cluster.node.persistence.aof.segments import last_checkpoint
 from starling.cluster.node.persistence.delays import pause, slowed
+from starling.cluster.node.persistence.directory.aof_folder import AofFolder, AofFolderError
 from starling.cluster.node.persistence.loading import LoadError, Work, finish_rdb
+from starling.cluster.node.persistence.start.aof_replay import AofReplay
+from starling.cluster.node.persistence.start.aof_tail import bytes_of, cut_tail, examine_file
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.world import World
 from starling.cluster.server.server import Server

@@ -13,11 +13,11 @@ from functools import partial
 from itertools import chain
 from zlib import crc32
 
-from starling.cluster.node.persistence.aof import OFF, ON, WAITING, AofWriter
-from starling.cluster.node.persistence.aof_install import AofInstaller
-from starling.cluster.node.persistence.child_progress import AOF
-from starling.cluster.node.persistence.file_choice import describe_aof
-from starling.cluster.node.persistence.rdb import RdbPersistence
+from starling.cluster.node.persistence.aof.install import AofInstaller
+from starling.cluster.node.persistence.aof.writer import OFF, ON, WAITING, AofWriter
+from starling.cluster.node.persistence.directory.file_choice import describe_aof
+from starling.cluster.node.persistence.snapshots.child_progress import AOF
+from starling.cluster.node.persistence.snapshots.rdb import RdbPersistence
 from starling.cluster.node.runtime.errors import RESOURCE_ERRORS, error_text
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.world import BY_SIGNAL, STOPPED, Child, World
@@ -374,7 +374,8 @@ class AofRewriter:
     def describe(self) -> dict[bytes, bytes]:
         """Returns the auxiliary fields by which a restart compares an RDB file with the AOF, if any."""
         self._note_changes()
-        return describe_aof(self._aof, len(self._server.aof_buffer.pending))
+        size_bytes = self._aof.size_bytes + len(self._server.aof_buffer.pending)
+        return describe_aof(self._folder, size_bytes if self._aof.state == ON else None)
 
     def tick(self) -> None:
         """Starts a scheduled or automatic rewrite when it is due. Called ten times a second."""

@@ -1,7 +1,7 @@
 cimport cython
 
 from starling.cluster.node.os.append cimport OsAppendFile
-from starling.cluster.node.persistence.aof_positions cimport PositionAnnotations
+from starling.cluster.node.persistence.aof.positions cimport PositionAnnotations
 from starling.cluster.replication.replication cimport Replication
 from starling.cluster.server.aof_buffer cimport AofBuffer
 from starling.cluster.store.clock cimport Clock

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from functools import partial
 
 from starling.cluster.node.attachment import Attachment
-from starling.cluster.node.persistence.aof_positions import PositionAnnotations
+from starling.cluster.node.persistence.aof.positions import PositionAnnotations
 from starling.cluster.node.runtime.errors import RESOURCE_ERRORS
 from starling.cluster.node.world import AppendFile
 from starling.cluster.server.server import Server

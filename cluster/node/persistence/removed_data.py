@@ -6,12 +6,11 @@ request until it has been carried out, and every step can be repeated after a cr
 
 from __future__ import annotations
 
-import shlex
-
 from starling.cluster.engine.engine import Engine
-from starling.cluster.node.persistence.aof import AofWriter
-from starling.cluster.node.persistence.aof_rewrite import AofRewriter
-from starling.cluster.node.persistence.rdb import RdbPersistence
+from starling.cluster.node.persistence.aof.rewrite import AofRewriter
+from starling.cluster.node.persistence.aof.writer import AofWriter
+from starling.cluster.node.persistence.snapshots.rdb import RdbPersistence
+from starling.cluster.node.persistence.snapshots.set_aside import restore_advice
 from starling.cluster.node.runtime.errors import RESOURCE_ERRORS, error_text
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.world import World
@@ -21,14 +20,6 @@ from starling.protocol.values import value
 
 COPIES_MAX = 5
 """The most `removed-N` directories. With all in use, the node waits until an administrator deletes one."""
-
-
-def restore_advice(server: Server, name: str) -> str:
-    """Returns the sentence that says how to get the keys back from the RDB file `name`."""
-    me = server.core.me if server.core is not None else None
-    address = me.client_address if me is not None and me.host else "HOST:PORT"
-    path = shlex.quote(f"{server.options.dir}/{name}")
-    return f"To add those that the cluster lacks, run `starling restore {address} {path} --skip-existing`"
 
 
 @value

@@ -7,16 +7,16 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from starling.cluster.engine.engine import Engine
-from starling.cluster.node.persistence.aof import WAITING, AofWriter
-from starling.cluster.node.persistence.aof_folder import AofFolderError, kept_name
-from starling.cluster.node.persistence.aof_load import AofLoader
-from starling.cluster.node.persistence.aof_rewrite import AofRewriter
-from starling.cluster.node.persistence.claims import FileClaims
-from starling.cluster.node.persistence.file_choice import Choice, DataFiles
-from starling.cluster.node.persistence.file_question import which_file
+from starling.cluster.node.persistence.aof.rewrite import AofRewriter
+from starling.cluster.node.persistence.aof.writer import WAITING, AofWriter
+from starling.cluster.node.persistence.directory.aof_folder import AofFolderError, kept_name
+from starling.cluster.node.persistence.directory.claims import FileClaims
+from starling.cluster.node.persistence.directory.file_choice import Choice, DataFiles
+from starling.cluster.node.persistence.directory.file_question import which_file
+from starling.cluster.node.persistence.directory.permissions import make_data_private
 from starling.cluster.node.persistence.loading import LoadError, Loading, Work
-from starling.cluster.node.persistence.permissions import make_data_private
-from starling.cluster.node.persistence.rdb import DISCARDED, PART_BYTES, RdbPersistence
+from starling.cluster.node.persistence.snapshots.rdb import DISCARDED, PART_BYTES, RdbPersistence
+from starling.cluster.node.persistence.start.aof_load import AofLoader
 from starling.cluster.node.runtime.errors import error_text
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.world import World

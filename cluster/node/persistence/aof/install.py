@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 
-from starling.cluster.node.persistence.aof_folder import AofFolder
+from starling.cluster.node.persistence.directory.aof_folder import AofFolder
 from starling.cluster.node.runtime.errors import RESOURCE_ERRORS, error_text
 from starling.cluster.node.runtime.log import Log, Throttle
 from starling.cluster.node.world import World

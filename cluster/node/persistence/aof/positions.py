@@ -10,7 +10,7 @@ annotations.
 
 from __future__ import annotations
 
-from starling.cluster.node.persistence.aof_backlog import AofBacklog
+from starling.cluster.node.persistence.aof.backlog import AofBacklog
 from starling.cluster.server.server import Server
 from starling.protocol.aof import position_line
 from starling.protocol.aof_delta import DeltaEncoder

@@ -7,13 +7,13 @@ to write no data files writes none here either.
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
 
-from starling.cluster.node.persistence.child_progress import RDB
-from starling.cluster.node.persistence.rdb import RdbPersistence
-from starling.cluster.node.persistence.set_aside import restore_advice
+from starling.cluster.node.persistence.snapshots.child_progress import RDB
+from starling.cluster.node.persistence.snapshots.rdb import RdbPersistence
 from starling.cluster.node.runtime.errors import RESOURCE_ERRORS, error_text
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.world import Child, World
@@ -121,3 +121,11 @@ class SetAsideSnapshots:
         text = f"Can't set aside the keys of this node, so it keeps them: {failure}"
         self._log("warning", text)
         return text
+
+
+def restore_advice(server: Server, name: str) -> str:
+    """Returns the sentence that says how to get the keys back from the RDB file `name`."""
+    me = server.core.me if server.core is not None else None
+    address = me.client_address if me is not None and me.host else "HOST:PORT"
+    path = shlex.quote(f"{server.options.dir}/{name}")
+    return f"To add those that the cluster lacks, run `starling restore {address} {path} --skip-existing`"

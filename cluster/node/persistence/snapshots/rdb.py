@@ -6,10 +6,9 @@ from collections.abc import Callable, Iterable
 from functools import partial
 from typing import Protocol
 
-from starling.cluster.node.persistence.aof_backlog import AofBacklog
-from starling.cluster.node.persistence.child_progress import RDB, ChildProgress, ChildTracker
 from starling.cluster.node.persistence.delays import slowed
 from starling.cluster.node.persistence.loading import LoadError, Work, finish_rdb
+from starling.cluster.node.persistence.snapshots.child_progress import RDB, ChildProgress, ChildTracker
 from starling.cluster.node.runtime.errors import RESOURCE_ERRORS, error_text
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.world import BY_SIGNAL, STOPPED, Child, World
@@ -92,7 +91,7 @@ class RdbPersistence:
         server: Server,
         aux: Callable[[], dict[bytes, bytes]],
         children: ChildTracker,
-        backlog: AofBacklog,
+        free_disk: Callable[[], bool],
         rewriter: Callable[[], Rewriter],
         host: RdbHost,
         claims: Claims,
@@ -102,7 +101,7 @@ class RdbPersistence:
         self._server = server
         self._options = server.options
         self._own_aux = aux
-        self._backlog, self._rewriter, self._host = backlog, rewriter, host
+        self._free_disk, self._rewriter, self._host = free_disk, rewriter, host
         self.children, self.claims = children, claims
         self._child: Child | None = None
         self._child_since_ms = 0
@@ -307,7 +306,7 @@ class RdbPersistence:
             self._world.files.write_atomically(self._options.dbfilename, self.snapshot(is_own_file=True))
         except RESOURCE_ERRORS as error:
             self._log("warning", f"Write error saving DB on disk: {error_text(error)}")
-            return self.write() if self._backlog.free_disk() else _FAILED
+            return self.write() if self._free_disk() else _FAILED
         self._saved(self._server.dirty, self.started_snapshots)
         self._log("notice", "DB saved on disk")
         return None
@@ -455,7 +454,7 @@ class RdbPersistence:
             self._log("warning", f"Background saving {outcome}")
             if failure != STOPPED:
                 self._failed(number, failure)
-                if self._backlog.free_disk():
+                if self._free_disk():
                     self._failed_ms -= _RETRY_MS  # Writes are refused until the next attempt has succeeded.
                     self.is_scheduled = True
                 self._host.save_failed()

@@ -1,10 +1,10 @@
 cimport cython
 
 from starling.cluster.node.os.append cimport OsAppendFile
-from starling.cluster.node.persistence.ack_log cimport AckLog
-from starling.cluster.node.persistence.aof_positions cimport PositionAnnotations
-from starling.cluster.node.persistence.aof_store cimport AofStore, Extent
-from starling.cluster.node.persistence.saved_writes cimport SavedWrites
+from starling.cluster.node.persistence.aof.ack_log cimport AckLog
+from starling.cluster.node.persistence.aof.positions cimport PositionAnnotations
+from starling.cluster.node.persistence.aof.store cimport AofStore, Extent
+from starling.cluster.node.persistence.aof.saved_writes cimport SavedWrites
 from starling.cluster.server.aof_buffer cimport AofBuffer
 from starling.cluster.server.event_loop cimport LoopStatistics
 from starling.cluster.server.server cimport Server

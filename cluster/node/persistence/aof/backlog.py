@@ -11,8 +11,8 @@ from array import array
 from bisect import bisect_left, bisect_right
 from typing import NamedTuple
 
-from starling.cluster.node.persistence.aof_folder import AofFolder
-from starling.cluster.node.persistence.aof_segments import Segment, read_trailer
+from starling.cluster.node.persistence.aof.segments import Segment, read_trailer
+from starling.cluster.node.persistence.directory.aof_folder import AofFolder
 from starling.cluster.node.world import World
 from starling.cluster.server.server import Server
 from starling.protocol.aof_manifest import AofFile

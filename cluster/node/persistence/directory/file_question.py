@@ -5,7 +5,7 @@ from __future__ import annotations
 import posixpath
 from shlex import quote
 
-from starling.cluster.node.persistence.aof_folder import kept_name
+from starling.cluster.node.persistence.directory.aof_folder import kept_name
 from starling.cluster.node.world import Files
 from starling.cluster.spec.options import ServerOptions
 

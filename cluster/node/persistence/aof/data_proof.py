@@ -13,8 +13,8 @@ from typing import Protocol
 from starling.cluster.core.core import Core
 from starling.cluster.core.data.saved_data import DAMAGED_FILES, Coverage, SavedData
 from starling.cluster.core.server_reports import DataLoaded, DataSaved
-from starling.cluster.node.persistence.aof import AofWriter
-from starling.cluster.node.persistence.aof_rewrite import AofRewriter
+from starling.cluster.node.persistence.aof.rewrite import AofRewriter
+from starling.cluster.node.persistence.aof.writer import AofWriter
 from starling.cluster.node.runtime.errors import RESOURCE_ERRORS, error_text
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.world import World

@@ -8,10 +8,10 @@ from __future__ import annotations
 
 import errno
 
-from starling.cluster.node.persistence.aof_folder import AofFolder, AofFolderError
-from starling.cluster.node.persistence.file_choice import DataFiles
-from starling.cluster.node.persistence.owner_file import Owner, owner_suffix, read_owner
-from starling.cluster.node.persistence.rdb import DEFAULT_NAME, NAME_FIELD
+from starling.cluster.node.persistence.directory.aof_folder import AofFolder, AofFolderError
+from starling.cluster.node.persistence.directory.file_choice import DataFiles
+from starling.cluster.node.persistence.directory.owner_file import Owner, owner_suffix, read_owner
+from starling.cluster.node.persistence.snapshots.rdb import DEFAULT_NAME, NAME_FIELD
 from starling.cluster.node.world import Files
 from starling.cluster.spec.options import ServerOptions
 

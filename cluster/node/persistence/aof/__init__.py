@@ -1,0 +1,1 @@
+"""Writes and rewrites the AOF, and serves replicas from it."""

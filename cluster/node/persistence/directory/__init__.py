@@ -1,0 +1,1 @@
+"""Finds and guards a node's files in its working directory."""
