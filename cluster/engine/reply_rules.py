@@ -57,7 +57,7 @@ class ReplyRules:
     def _fed_bytes(self) -> int:
         """Returns the AOF position that a write of this moment waits for, or 0."""
         is_behind = self._stored.is_behind()
-        return self._aof_buffer.taken_bytes + len(self._aof_buffer.pending) if is_behind else 0
+        return self._aof_buffer.submitted_bytes + len(self._aof_buffer.pending) if is_behind else 0
 
     # What to wait for
 

@@ -9,7 +9,7 @@ cdef class AofBuffer:
     cdef public bint is_open, has_timestamps
     cdef public str error
     cdef public bytearray pending
-    cdef public long long taken_bytes, synced_bytes, storing_bytes, data_end_bytes, gaps
+    cdef public long long submitted_bytes, stored_bytes, storing_bytes, data_end_bytes, gaps
     cdef Clock _clock
     cdef int _database
     cdef long long _stamped_s

@@ -15,8 +15,8 @@ class AofBuffer:
     """The bytes waiting to be appended to the AOF, like `aof_buf` in Redis.
 
     `is_open` is true while the AOF is enabled. `error` is the current write error, if any; writes are
-    rejected while it is set. `taken_bytes` is the running total of bytes taken for the file, and
-    `synced_bytes` of those fsynced. The last `storing_bytes` of them are with a thread that writes them.
+    rejected while it is set. `submitted_bytes` is the running total of bytes taken for the file, and
+    `stored_bytes` of those fsynced. The last `storing_bytes` of them are with a thread that writes them.
     """
 
     def __init__(self, clock: Clock, *, has_timestamps: bool) -> None:
@@ -25,8 +25,8 @@ class AofBuffer:
         self.is_open = False
         self.error = ""
         self.pending = bytearray()
-        self.taken_bytes = 0
-        self.synced_bytes = self.storing_bytes = 0
+        self.submitted_bytes = 0
+        self.stored_bytes = self.storing_bytes = 0
         self.data_end_bytes = 0
         """The position after the last write. Only annotations follow it."""
         self.gaps = 0
@@ -36,9 +36,9 @@ class AofBuffer:
         self._stamped_s = 0
 
     @property
-    def fed_bytes(self) -> int:
+    def appended_bytes(self) -> int:
         """The total bytes ever added to this buffer, whether written to the AOF or still pending."""
-        return self.taken_bytes + len(self.pending)
+        return self.submitted_bytes + len(self.pending)
 
     def memory_bytes(self) -> int:
         """Returns the memory of the pending writes, including the buffer's spare capacity."""
@@ -70,4 +70,4 @@ class AofBuffer:
     def extend(self, data: bytes) -> None:
         """Continues a write, inside which feed() could put a timestamp."""
         add_bytes(self.pending, data)
-        self.data_end_bytes = self.taken_bytes + len(self.pending)
+        self.data_end_bytes = self.submitted_bytes + len(self.pending)

@@ -31,7 +31,7 @@ class StoredWrites:
     def is_behind(self) -> bool:
         """Returns whether some write has yet to be stored, and replies wait for that."""
         aof_buffer = self._aof_buffer
-        return aof_buffer.taken_bytes + len(aof_buffer.pending) > self.end_bytes and self.is_awaited()
+        return aof_buffer.submitted_bytes + len(aof_buffer.pending) > self.end_bytes and self.is_awaited()
 
     def offset(self) -> int:
         """Returns the replication offset up to which nothing waits for the disk."""
@@ -53,7 +53,7 @@ class StoredWrites:
 
     def forget_offsets(self) -> None:
         """Called when the stream's offsets come to stand for other commands."""
-        self._offset, self._renumbered_bytes = 0, self._aof_buffer.fed_bytes
+        self._offset, self._renumbered_bytes = 0, self._aof_buffer.appended_bytes
 
     def _follow_data(self) -> None:
         if self._data_generation != self._replication.data_generation:

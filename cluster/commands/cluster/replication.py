@@ -234,10 +234,10 @@ def waitaof(ctx: Context, local_text: bytes, replicas_text: bytes, timeout_text:
     if local and not aof_buffer.is_open:
         raise CommandError("ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled.")
     # Wait for everything that any client has written so far, which includes this client's writes.
-    written_bytes = aof_buffer.fed_bytes
+    written_bytes = aof_buffer.appended_bytes
 
     def synced() -> tuple[int, int]:
-        is_on_disk = replication.synced_offset >= 0 and aof_buffer.synced_bytes >= written_bytes
+        is_on_disk = replication.synced_offset >= 0 and aof_buffer.stored_bytes >= written_bytes
         return int(is_on_disk), ctx.server.primary_side.synced_by(offset)
 
     def is_met() -> bool:

@@ -85,7 +85,7 @@ class ImportSaver:
     def _add(self, number: int) -> _Request:
         server = self._server
         snapshot = self._rdb.started_snapshots + 1
-        request = _Request(number, snapshot, server.aof_buffer.fed_bytes, server.replication.offset)
+        request = _Request(number, snapshot, server.aof_buffer.appended_bytes, server.replication.offset)
         if self._unsaved and self._has_failed(self._unsaved[0]):
             del self._unsaved[1:]  # Requests must not pile up while the disk is broken.
         self._unsaved.append(request)
@@ -115,8 +115,8 @@ class ImportSaver:
 
     def _is_synced(self, aof_bytes: int) -> bool:
         aof = self._server.aof_buffer
-        # Turning the AOF off discards its buffer, so `fed_bytes` can shrink.
-        return self._aof.state == ON and aof.synced_bytes >= min(aof_bytes, aof.fed_bytes)
+        # Turning the AOF off discards its buffer, so `appended_bytes` can shrink.
+        return self._aof.state == ON and aof.stored_bytes >= min(aof_bytes, aof.appended_bytes)
 
     def _has_failed(self, request: _Request) -> bool:
         if self._is_on_disk(request):
@@ -164,7 +164,7 @@ class ImportSaver:
     def _start_writing(self) -> None:
         server = self._server
         if self._aof_bytes < 0:
-            self._aof_bytes = server.aof_buffer.fed_bytes
+            self._aof_bytes = server.aof_buffer.appended_bytes
         if self._server.options.appendonly:
             aof_bytes = max(self._aof_bytes, self._unsaved[-1].aof_bytes if self._unsaved else 0)
             if aof_bytes and not self._is_synced(aof_bytes):

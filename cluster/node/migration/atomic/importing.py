@@ -254,7 +254,7 @@ class ImportJob(Job):
             and not server.paused(writes=True)
         ):
             self._checkpoint = Checkpoint(
-                applied_bytes, self._applied_ns, server.replication.offset, server.aof_buffer.fed_bytes
+                applied_bytes, self._applied_ns, server.replication.offset, server.aof_buffer.appended_bytes
             )
             self._records.sync()
             self._pass_checkpoint()
@@ -272,7 +272,7 @@ class ImportJob(Job):
         checkpoint, aof = self._checkpoint, self._server.aof_buffer
         if checkpoint is None:
             return
-        if aof.is_open and aof.synced_bytes < checkpoint.aof_bytes:
+        if aof.is_open and aof.stored_bytes < checkpoint.aof_bytes:
             self._aof.sync_soon()
         elif self._records.replicas.have_imported_keys(checkpoint.offset):
             self._replicated_bytes, self._replicated_ns = checkpoint.applied_bytes, checkpoint.applied_ns

@@ -65,7 +65,7 @@ class MigrationRecords:
                 self._new_copies[key] = version
         has_changed = server.slot_state.publish_migrations()
         offset, now_ms = server.replication.offset, self._world.now_ms()
-        self._written.append((version, offset, server.aof_buffer.fed_bytes, now_ms))
+        self._written.append((version, offset, server.aof_buffer.appended_bytes, now_ms))
         if has_changed or core.slot_map.own_migrations:
             # As after a client's write, a replica that does not acknowledge it leaves the in-sync set.
             server.slot_state.written()
@@ -90,9 +90,9 @@ class MigrationRecords:
         has_new_copy = version in self._new_copies.values()
         aof = self._server.aof_buffer
         needs_fsync = has_new_copy or (self._server.options.appendfsync == "always" and not aof.error)
-        if aof.is_open and needs_fsync and aof.synced_bytes < aof_bytes:
+        if aof.is_open and needs_fsync and aof.stored_bytes < aof_bytes:
             self._sync_aof()
-            if aof.synced_bytes < aof_bytes:
+            if aof.stored_bytes < aof_bytes:
                 return False
         return self.replicas.have_record(offset, written_ms, has_new_copy=has_new_copy)
 

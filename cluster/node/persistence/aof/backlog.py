@@ -32,7 +32,7 @@ class _Increment(NamedTuple):
 
 class AofBacklog:
     """Indexes the AOF's checkpoints. Names that end in `_at` are byte positions on the scale of
-    `AofBuffer.fed_bytes`, and are negative for what an earlier run wrote.
+    `AofBuffer.appended_bytes`, and are negative for what an earlier run wrote.
     """
 
     def __init__(self, world: World, server: Server, folder: AofFolder) -> None:
@@ -71,7 +71,7 @@ class AofBacklog:
     def segment(self, offset: int) -> Segment | None:
         """Returns the segment with the stream after `offset`, or None if it is not written yet."""
         last = bisect_right(self._offsets, offset)
-        written_bytes = self._server.aof_buffer.taken_bytes - self._server.aof_buffer.storing_bytes
+        written_bytes = self._server.aof_buffer.submitted_bytes - self._server.aof_buffer.storing_bytes
         if not 0 < last < len(self._offsets) or self._positions[last] > written_bytes:
             return None
         start, end = self._positions[last - 1 : last + 1]

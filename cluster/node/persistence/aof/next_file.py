@@ -19,7 +19,7 @@ class NextIncrement:
     """
 
     file: AppendFile
-    fed_bytes: int
+    appended_bytes: int
     """The position in the AOF buffer up to which it and its base file have all writes."""
     has_base: bool = False
     """Whether the child has ended."""
@@ -32,7 +32,7 @@ class NextIncrement:
     def write(self, aof_buffer: AofBuffer) -> None:
         """Raises OSError."""
         self.file.write(self._missing(aof_buffer))
-        self.fed_bytes = aof_buffer.fed_bytes
+        self.appended_bytes = aof_buffer.appended_bytes
 
     def attach(self, aof_buffer: AofBuffer) -> Attachment:
         self.attachment = Attachment(self.file, self._missing(aof_buffer))
@@ -45,9 +45,9 @@ class NextIncrement:
             if attachment.error_number:
                 number = attachment.error_number if attachment.error_number > 0 else errno.EIO
                 raise OSError(number, os.strerror(number))
-            self.fed_bytes += len(attachment.data)
+            self.appended_bytes += len(attachment.data)
 
     def _missing(self, aof_buffer: AofBuffer) -> bytearray:
         """This file is ahead if the current one has failed."""
-        ahead = self.fed_bytes - aof_buffer.taken_bytes
+        ahead = self.appended_bytes - aof_buffer.submitted_bytes
         return aof_buffer.pending[ahead:] if ahead else aof_buffer.pending

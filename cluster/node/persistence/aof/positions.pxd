@@ -34,7 +34,7 @@ cdef class PositionAnnotations:
     cdef bint _had_field_expiry, _is_in_run, _is_primary
 
     cdef long long _flaws(self) noexcept
-    @cython.locals(replication=Replication, aof_buffer=AofBuffer, fed_bytes=cython.longlong, is_first=cython.bint)
+    @cython.locals(replication=Replication, aof_buffer=AofBuffer, appended_bytes=cython.longlong, is_first=cython.bint)
     cpdef append(self)
     @cython.locals(replication=Replication)
     cdef inline bint _has_position(self) except -1

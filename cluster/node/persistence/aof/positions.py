@@ -34,7 +34,7 @@ _INLINE_DELTA_BYTES_MAX = 200
 
 
 class PositionAnnotations:
-    """Appends the annotations to the AOF buffer. Names that end in `_at` count like its `fed_bytes`."""
+    """Appends the annotations to the AOF buffer. Names that end in `_at` count like its `appended_bytes`."""
 
     def __init__(self, server: Server, backlog: AofBacklog) -> None:
         self._aof_buffer = server.aof_buffer
@@ -81,7 +81,7 @@ class PositionAnnotations:
         """Makes the next annotations name the ids, because a rewrite deletes the earlier files."""
         self.position_id = self._checkpoint_id = ""
         self.id_changes += 1
-        self._summed_at = self._checked_at = self._file_at = self._aof_buffer.fed_bytes
+        self._summed_at = self._checked_at = self._file_at = self._aof_buffer.appended_bytes
 
     def resume(self) -> None:
         """Continues the stream that the loaded files hold."""
@@ -93,7 +93,7 @@ class PositionAnnotations:
     def rewrite_begins(self) -> None:
         """Called at the fork, after which the buffer goes to the new file too."""
         self.checkpoint()
-        if self._checkpoint_at != self._aof_buffer.fed_bytes:
+        if self._checkpoint_at != self._aof_buffer.appended_bytes:
             self.stop()
         self._flaws_at_fork, self._link = self._flaws(), self._backlog.link()
         self.file_begins()
@@ -101,7 +101,7 @@ class PositionAnnotations:
     def rewrite_installed(self) -> None:
         self._repaired_flaws = self._flaws_at_fork
         self._backlog.add_file(self._file_at)
-        if self._aof_buffer.fed_bytes == self._file_at and self._stored_count():
+        if self._aof_buffer.appended_bytes == self._file_at and self._stored_count():
             self._checked_at = -1  # Even without a write, a checksum must show that the base file is whole.
 
     def files_match_memory(self) -> None:
@@ -130,27 +130,27 @@ class PositionAnnotations:
         replication, aof_buffer = self._replication, self._aof_buffer
         if self.is_frozen:
             return
-        fed_bytes = aof_buffer.taken_bytes + len(aof_buffer.pending)
-        is_first = aof_buffer.has_timestamps and fed_bytes == self._file_at
+        appended_bytes = aof_buffer.submitted_bytes + len(aof_buffer.pending)
+        is_first = aof_buffer.has_timestamps and appended_bytes == self._file_at
         if is_first and (self._has_position() or self._checked_at < 0):
             # redis-check-aof refuses a time before the rewrite only if the file begins with a timestamp.
             aof_buffer.add_timestamp()
             self._sum()  # BATCH is never inserted before summed bytes.
         if self._has_position():
             self._append_position()
-        fed_bytes = aof_buffer.taken_bytes + len(aof_buffer.pending)
+        appended_bytes = aof_buffer.submitted_bytes + len(aof_buffer.pending)
         if self._is_exact():
             if self._replication.is_applied() and (
-                fed_bytes != self._batch_at or self._checkpoint_id != replication.id
+                appended_bytes != self._batch_at or self._checkpoint_id != replication.id
             ):
                 self._append_trailer()
         elif replication.unrecorded is not None:
             # During a full sync, the old files remain good for their position.
-            if self.is_same_data or fed_bytes != self._batch_at:
+            if self.is_same_data or appended_bytes != self._batch_at:
                 aof_buffer.pending += UNTRACKED
             self.stop()
             self._checkpoint_id = ""
-        if self._checked_at != aof_buffer.taken_bytes + len(aof_buffer.pending):
+        if self._checked_at != aof_buffer.submitted_bytes + len(aof_buffer.pending):
             self._append_checksum()
 
     def accept_files(self) -> None:
@@ -196,7 +196,7 @@ class PositionAnnotations:
         return is_plain and replication.id == self.position_id and replication.ancestors is self._ancestors
 
     def _begins_with(self, prefix: bytes) -> bool:
-        return has_at(self._aof_buffer.pending, prefix, self._batch_at - self._aof_buffer.taken_bytes)
+        return has_at(self._aof_buffer.pending, prefix, self._batch_at - self._aof_buffer.submitted_bytes)
 
     def _append_position(self) -> None:
         replication = self._replication
@@ -224,7 +224,7 @@ class PositionAnnotations:
         pieces = self._replication.unrecorded
         if pieces:
             try:
-                self._delta.add(pieces, self._aof_buffer.pending, self._aof_buffer.taken_bytes)
+                self._delta.add(pieces, self._aof_buffer.pending, self._aof_buffer.submitted_bytes)
             finally:
                 drop_all(pieces)
 
@@ -238,7 +238,7 @@ class PositionAnnotations:
             and self._is_exact()
             and self._has_same_ids()
             and self._database == replication.database
-            and not self._is_checkpoint_due(self._aof_buffer.taken_bytes + len(self._aof_buffer.pending))
+            and not self._is_checkpoint_due(self._aof_buffer.submitted_bytes + len(self._aof_buffer.pending))
         )
 
     def _is_usual_batch(self) -> bool:
@@ -246,7 +246,7 @@ class PositionAnnotations:
         replication, aof_buffer, delta = self._replication, self._aof_buffer, self._delta
         self._describe_stream()
         return (
-            0 < delta.copied_bytes == aof_buffer.taken_bytes + len(aof_buffer.pending) - self._batch_at
+            0 < delta.copied_bytes == aof_buffer.submitted_bytes + len(aof_buffer.pending) - self._batch_at
             and self._stream_offset + delta.stream_bytes == replication.offset
             and self._stream_offset + delta.data_bytes == replication.data_offset
             and not (delta.has_literal or self._begins_with(_SELECT))
@@ -255,14 +255,14 @@ class PositionAnnotations:
 
     def _append_checksum(self) -> None:
         aof_buffer = self._aof_buffer
-        pending, start = aof_buffer.pending, self._summed_at - aof_buffer.taken_bytes
+        pending, start = aof_buffer.pending, self._summed_at - aof_buffer.submitted_bytes
         is_stamped = aof_buffer.has_timestamps and self._summed_at != self._file_at
         may_select = has_at(pending, _SELECT, start) or (is_stamped and has_at(pending, b"#TS:", start))
         if may_select and self._replication.unrecorded is None:
             pending[start:start] = BATCH
         clear(self._fields)
         self.crc = add_short_trailer(pending, start, self._fields, self.crc)
-        self._summed_at = self._checked_at = aof_buffer.taken_bytes + len(pending)
+        self._summed_at = self._checked_at = aof_buffer.submitted_bytes + len(pending)
 
     def _append_short_trailer(self) -> None:
         replication, aof_buffer = self._replication, self._aof_buffer
@@ -273,11 +273,11 @@ class PositionAnnotations:
             header = run_header(self._stream_offset, self._database, is_primary=self._is_primary)
             pending += header
             add_instruction(delta, ord("s"), len(header))
-        self.crc = add_short_trailer(pending, self._summed_at - aof_buffer.taken_bytes, delta, self.crc)
+        self.crc = add_short_trailer(pending, self._summed_at - aof_buffer.submitted_bytes, delta, self.crc)
         self._begin_batch()
 
     def _begin_batch(self) -> None:
-        self._summed_at = self._batch_at = self._aof_buffer.taken_bytes + len(self._aof_buffer.pending)
+        self._summed_at = self._batch_at = self._aof_buffer.submitted_bytes + len(self._aof_buffer.pending)
         self._checked_at, self._stream_offset = self._batch_at, self._replication.offset
         self._delta.begin(self._batch_at)
 
@@ -287,7 +287,7 @@ class PositionAnnotations:
         offset, pending = replication.offset, aof_buffer.pending
         has_gap = replication.unrecorded is None or self._stream_offset + self._delta.stream_bytes != offset
         delta = bytearray() if has_gap else self._delta.finish()
-        start = self._batch_at - aof_buffer.taken_bytes
+        start = self._batch_at - aof_buffer.submitted_bytes
         may_select = self._begins_with(_SELECT) or self._begins_with(b"#TS:")
         if may_select and not has_gap and self._summed_at == self._batch_at:
             pending[start:start] = BATCH
@@ -296,7 +296,7 @@ class PositionAnnotations:
             lines = delta_lines(delta)
             pending += lines
             delta = bytearray(b"@%d" % len(lines))
-        at = aof_buffer.taken_bytes + len(pending)
+        at = aof_buffer.submitted_bytes + len(pending)
         is_checkpoint = has_gap or self._is_checkpoint_due(at)
         if is_checkpoint:
             self._had_field_expiry = self._formats.field_expiry_offset > 0
@@ -331,7 +331,7 @@ class PositionAnnotations:
 
     def _sum(self) -> None:
         pending = self._aof_buffer.pending
-        start = self._summed_at - self._aof_buffer.taken_bytes
+        start = self._summed_at - self._aof_buffer.submitted_bytes
         if start < len(pending):
             self.crc = crc_from(pending, start, self.crc)
             self._summed_at += len(pending) - start

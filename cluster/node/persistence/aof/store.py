@@ -55,8 +55,8 @@ class AofStore:
         aof_buffer, taken = self._aof_buffer, self._taken
         self._data, aof_buffer.pending = aof_buffer.pending, new_buffer(0)
         aof_buffer.storing_bytes = taken.size_bytes = len(self._data)
-        aof_buffer.taken_bytes += aof_buffer.storing_bytes
-        taken.end_bytes, taken.offset = aof_buffer.taken_bytes, self._replication.applied_offset()
+        aof_buffer.submitted_bytes += aof_buffer.storing_bytes
+        taken.end_bytes, taken.offset = aof_buffer.submitted_bytes, self._replication.applied_offset()
         taken.position_offset = self._annotations.position_offset
         taken.position_ids = self._annotations.id_changes
         self._file, self._other, self.is_busy, self._has_started = file, other, True, False
@@ -96,7 +96,7 @@ class AofStore:
         if error is None:
             self.done, self._taken = self._taken, self.done
         else:
-            aof_buffer.taken_bytes -= len(data)
+            aof_buffer.submitted_bytes -= len(data)
             aof_buffer.pending[:0] = data
         self._ended(error, is_written)
 

@@ -138,7 +138,7 @@ class AofWriter:
     def stream_rewound(self) -> None:
         self.annotations.rewound()
         self._stored.forget_offsets()
-        self._rewound = (self._aof_buffer.fed_bytes, self._server.replication.offset)
+        self._rewound = (self._aof_buffer.appended_bytes, self._server.replication.offset)
 
     # Switching files
 
@@ -161,7 +161,7 @@ class AofWriter:
             self._log("notice", f"Creating AOF incr file {name} on server start")
         self._remove_temporary()
         self.annotations.file_begins()
-        self.backlog.add_file(self._aof_buffer.fed_bytes - self._file.size_bytes)
+        self.backlog.add_file(self._aof_buffer.appended_bytes - self._file.size_bytes)
         self.state = ON
         self._mark_synced(self._written_bytes, self._written_offset)
         self.recompute_size()
@@ -174,10 +174,10 @@ class AofWriter:
         file, self._next_error = self._open(self.folder.temporary), ""
         if self.state == WAITING:
             self.annotations.files_match_memory()
-            self._continue_in(file, self._aof_buffer.fed_bytes)
+            self._continue_in(file, self._aof_buffer.appended_bytes)
         else:
             self.annotations.rewrite_begins()
-            self._next = NextIncrement(file, self._aof_buffer.fed_bytes)
+            self._next = NextIncrement(file, self._aof_buffer.appended_bytes)
         self._log("notice", f"Creating AOF incr file {self.folder.temporary} on background rewrite")
         seed = self.annotations.crc
         if self._aof_buffer.has_timestamps:
@@ -217,7 +217,7 @@ class AofWriter:
             adopted, self._next = self._next, None
             if self.folder.retained and self._file is not None and self._unsynced_bytes:
                 _sync_soon(self._file, lambda _: None)  # After a power cut, a replica may need its end.
-            self._continue_in(adopted.file, adopted.fed_bytes)
+            self._continue_in(adopted.file, adopted.appended_bytes)
             self._retry_ms = 0
             self.flush()
         elif self.state == WAITING:
@@ -240,24 +240,24 @@ class AofWriter:
         with contextlib.suppress(*RESOURCE_ERRORS):
             self._world.files.remove(self.folder.path(self.folder.temporary))
 
-    def _continue_in(self, file: AppendFile, fed_bytes: int) -> None:
+    def _continue_in(self, file: AppendFile, appended_bytes: int) -> None:
         if self._file is not None:
             self._file.close()
         self._unsynced_bytes += self.store.is_busy  # The new file has that batch too.
         self.store.abandon()
         self._file = file
-        self._unsynced_bytes += min(file.size_bytes, fed_bytes - self._aof_buffer.taken_bytes)
-        self._discard_buffered(fed_bytes)
+        self._unsynced_bytes += min(file.size_bytes, appended_bytes - self._aof_buffer.submitted_bytes)
+        self._discard_buffered(appended_bytes)
 
-    def _discard_buffered(self, fed_bytes: int) -> None:
-        """Discards the buffered AOF writes that the new files already contain. `fed_bytes` is the offset
+    def _discard_buffered(self, appended_bytes: int) -> None:
+        """Discards the buffered AOF writes that the new files already contain. `appended_bytes` is the offset
         at which those writes end, counted from the first byte ever buffered.
         """
         aof_buffer = self._aof_buffer
-        del aof_buffer.pending[: fed_bytes - aof_buffer.taken_bytes]
-        aof_buffer.taken_bytes = fed_bytes
-        if self.state == WAITING and fed_bytes > self.durable_bytes:
-            self.durable_bytes, self.durable_offset, self.has_news = fed_bytes, 0, True
+        del aof_buffer.pending[: appended_bytes - aof_buffer.submitted_bytes]
+        aof_buffer.submitted_bytes = appended_bytes
+        if self.state == WAITING and appended_bytes > self.durable_bytes:
+            self.durable_bytes, self.durable_offset, self.has_news = appended_bytes, 0, True
         if self._write_error and not aof_buffer.pending:
             self._clear_write_error()
 
@@ -326,13 +326,13 @@ class AofWriter:
             self._flush_within(_BRIEF_WAIT_MS)
         self._close()
         if not self._options.appendonly:
-            self._stored.advance(self._aof_buffer.fed_bytes, 0)
+            self._stored.advance(self._aof_buffer.appended_bytes, 0)
         self.publish_error()
 
     def policy_changed(self) -> None:
         """Called for CONFIG SET appendfsync. Replies wait only for writes that have run under `always`."""
         self._flush_within(_BRIEF_WAIT_MS)
-        self._stored.advance(self._aof_buffer.fed_bytes, 0)
+        self._stored.advance(self._aof_buffer.appended_bytes, 0)
         self.publish_error()
 
     def _close(self) -> None:
@@ -353,7 +353,9 @@ class AofWriter:
             self.durable_bytes = 0  # Without a base file, no restart loads those writes.
         self.state = OFF
         self._aof_buffer.is_open = False
-        self._aof_buffer.taken_bytes = self._aof_buffer.fed_bytes  # Replies may wait for these positions.
+        self._aof_buffer.submitted_bytes = (
+            self._aof_buffer.appended_bytes
+        )  # Replies may wait for these positions.
         self._aof_buffer.pending.clear()
         self._server.replication.synced_offset = -1
         self._server.replication.is_enabling_aof = False
@@ -387,7 +389,7 @@ class AofWriter:
         file, aof_buffer = self._file, self._aof_buffer
         if file is None:
             if self.state == WAITING:
-                self._discard_buffered(aof_buffer.fed_bytes)
+                self._discard_buffered(aof_buffer.appended_bytes)
             return
         syncs = self.always_syncs() and not self._skips_fsync()
         if not aof_buffer.pending and not (syncs and self._unsynced_bytes and not aof_buffer.error):
@@ -429,7 +431,7 @@ class AofWriter:
         if aof_buffer.pending:
             self.annotations.end_batch()
         increment = self._next  # In compiled code, only this reference outlasts drop_increment().
-        if increment is not None and increment.fed_bytes < aof_buffer.fed_bytes:
+        if increment is not None and increment.appended_bytes < aof_buffer.appended_bytes:
             if may_attach and not increment.has_base:
                 return [increment.attach(aof_buffer)]
             self._write_next(increment)
@@ -442,9 +444,9 @@ class AofWriter:
             clear(aof_buffer.pending)
         else:  # A cleared buffer would keep a mapping of its own, and fault in new pages for each batch.
             aof_buffer.pending = new_buffer(0)
-        aof_buffer.taken_bytes += size
+        aof_buffer.submitted_bytes += size
         self._unsynced_bytes += size
-        self._written(aof_buffer.taken_bytes, self._server.replication.applied_offset(), size)
+        self._written(aof_buffer.submitted_bytes, self._server.replication.applied_offset(), size)
         if self.always_syncs():
             self._server.replication.synced_offset = -1
 
@@ -632,7 +634,7 @@ class AofWriter:
         if self.state == ON:
             if size_bytes <= self._rewound[0]:  # Later offsets now belong to other commands.
                 offset = min(offset, self._rewound[1])
-            self._aof_buffer.synced_bytes, self._server.replication.synced_offset = size_bytes, offset
+            self._aof_buffer.stored_bytes, self._server.replication.synced_offset = size_bytes, offset
             self._server.replication.is_enabling_aof = False
             self._server.primary_side.wake_waiters()
 
@@ -669,7 +671,7 @@ class AofWriter:
         elif self._file is not None and not self._unsynced_bytes and not self._syncing and self.is_healthy:
             # The replication offset can advance without any write, through PINGs. That part counts as
             # fsynced.
-            self._written_bytes = self._aof_buffer.fed_bytes
+            self._written_bytes = self._aof_buffer.appended_bytes
             self._written_offset = self._server.replication.offset
             if not self._aof_buffer.pending:
                 self._rewound = (-1, 0)
@@ -705,7 +707,7 @@ class AofWriter:
         if failure:
             self._note_gap(failure)
         elif not self._is_distrusted():
-            if written[0] >= self._aof_buffer.synced_bytes:  # An `always` fsync may have overtaken this one.
+            if written[0] >= self._aof_buffer.stored_bytes:  # An `always` fsync may have overtaken this one.
                 self._mark_synced(written[0], written[1])
             self._server.replication.links.acknowledge_stream()
             self._host.aof_synced()

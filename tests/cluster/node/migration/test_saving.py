@@ -181,7 +181,7 @@ def test_migrate_deletes_keys_from_an_aof_only_after_the_target_has_fsynced_them
     for number in range(3):
         assert moving.migrate(f"{TAG}{number}") == b"OK"
         aof = moving.target.node.server.aof_buffer
-        assert aof.synced_bytes == aof.fed_bytes
+        assert aof.stored_bytes == aof.appended_bytes
 
 
 def test_migrate_from_an_aof_to_a_target_without_one_succeeds():

@@ -109,7 +109,7 @@ def test_a_failed_write_to_the_next_file_fails_only_the_rewrite(monkeypatch):
     monkeypatch.setattr(aof, "drop_increment", drop_and_reuse_the_memory)
     writer.disk.errors.fail("ENOSPC", ["file.write"], times=1)
     writer.write()
-    assert [each.fed_bytes for each in bystanders] == [-1]
+    assert [each.appended_bytes for each in bystanders] == [-1]
     writer.write_until(writer.is_idle)
     assert b"aof_last_bgrewrite_status:err" in writer.raw.send(b"INFO persistence\r\n", wait_ms=5)
     assert writer.restarted_count() == writer.count

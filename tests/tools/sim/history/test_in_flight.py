@@ -28,7 +28,9 @@ def count_batches_as_stored_at_their_start(monkeypatch, *, on_replicas):
         store_soon(file, *args)
         node = file._scheduler._machine.node
         if node.core.me.is_replica == on_replicas:
-            node.server.stored.advance(node.server.aof_buffer.taken_bytes, node.replication.applied_offset())
+            node.server.stored.advance(
+                node.server.aof_buffer.submitted_bytes, node.replication.applied_offset()
+            )
             file._scheduler.call_soon(node.write_acks.disk_advanced)
 
     monkeypatch.setattr(SimAppendFile, "store_soon", store_early)
