@@ -95,6 +95,7 @@ FULLY_OPTIMIZED = (
     *CYTHON,
     "starling.cluster.commands.bloom.",
     "starling.cluster.commands.json.",
+    "starling.cluster.durability.",
     "starling.cluster.engine.",
     "starling.cluster.node.",
     "starling.cluster.replication.",

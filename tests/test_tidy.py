@@ -15,7 +15,8 @@ pytestmark = pytest.mark.xdist_group("tidy")  # One worker parses all files once
 ROOT = Path(__file__).parents[1]
 SOURCES = ("protocol", "cluster", "tools")
 BELOW_NODE = ("protocol", *(f"cluster/{layer}" for layer in (
-    "spec", "core", "store", "session", "replication", "scripting", "search", "server", "commands", "engine"
+    "spec", "core", "store", "session", "replication", "scripting", "search", "server", "commands", "engine",
+    "durability",
 )))  # fmt: skip
 
 FUNCTION_LINES_MAX = 60

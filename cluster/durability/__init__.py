@@ -1,0 +1,1 @@
+"""Decides what a node does with its data files, without any I/O (docs/internals/persistence.md)."""
