@@ -8,7 +8,7 @@ from contextlib import suppress
 from typing import Literal
 from zlib import crc32
 
-from starling.cluster.node.persistence.directory.file_choice import RdbHead
+from starling.cluster.durability.data_files import DataFile
 from starling.protocol.aof import AofReader, CorruptAof
 from starling.protocol.aof_manifest import parse_manifest
 from starling.protocol.aof_trailers import REPAIRED, SEED_FIELD, SEED_LINE, checksum_line, crc_after_rdb
@@ -54,7 +54,7 @@ def repair_aof(host: SimHost) -> None:
     for path in (f"{options.appenddirname}/{each.name}" for each in manifest.files):
         data = files[path]
         if path.endswith(".rdb"):
-            crc = crc_after_rdb(RdbHead(data).aux.get(SEED_FIELD, b""), data[-8:])
+            crc = crc_after_rdb(DataFile(data).aux.get(SEED_FIELD, b""), data[-8:])
         elif seed := SEED_LINE.search(data):
             crc = crc32(data[: seed.start()]) ^ int(seed[1], 16)
         else:

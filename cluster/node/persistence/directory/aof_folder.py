@@ -65,6 +65,10 @@ class AofFolder:
     def _manifest_path(self) -> str:
         return self.path(f"{self.prefix}.manifest")
 
+    def exists_in(self, directory: str) -> bool:
+        """Whether that directory has an AOF with this node's prefix. Raises OSError."""
+        return self.files.size_bytes(f"{directory}/{self.prefix}.manifest") is not None
+
     def read_manifest(self) -> None:
         """Reads the manifest, if there is one. Raises AofFolderError or OSError."""
         data = self.files.read(self._manifest_path)

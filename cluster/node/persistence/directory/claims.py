@@ -10,22 +10,19 @@ import errno
 from collections.abc import Callable
 from contextlib import suppress
 
-from starling.cluster.node.persistence.directory.aof_folder import AofFolder
-from starling.cluster.node.persistence.directory.neighbors import (
+from starling.cluster.durability.data_files import UNREADABLE, SeenSnapshot
+from starling.cluster.durability.owners import (
     Neighbors,
+    Owner,
     client_port,
     config_file,
+    owner_suffix,
     second_folder,
     states_appendonly,
 )
-from starling.cluster.node.persistence.directory.owner_file import (
-    UNREADABLE,
-    Owner,
-    OwnerWriter,
-    SeenSnapshot,
-    fingerprint,
-    owner_suffix,
-)
+from starling.cluster.node.persistence.directory.aof_folder import AofFolder
+from starling.cluster.node.persistence.directory.facts import read_neighbors
+from starling.cluster.node.persistence.directory.owner_file import OwnerWriter, fingerprint, read_owner
 from starling.cluster.node.runtime.errors import RESOURCE_ERRORS
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.world import World
@@ -63,14 +60,14 @@ class FileClaims:
     def find_aof(self) -> None:
         """Call this before anything reads the AOF. Raises OSError."""
         options = self._options
-        neighbors = Neighbors(self._files, options)
-        neighbors.check_aof_is_here()
-        self.shares_snapshot = neighbors.shares_snapshot()
-        own = neighbors.own_folder(AofFolder(self._files, self._log, options))
+        neighbors = read_neighbors(AofFolder(self._files, self._log, options), options)
+        if refusal := neighbors.moved_aof():
+            raise OSError(errno.ENOENT, refusal)
+        self.shares_snapshot, own = neighbors.shares_snapshot(), neighbors.own_folder()
         if own and self._reserve(self._aof_name(own)):
             options.appenddirname = self._aof_folder = own
             self._owner = neighbors.owners.get(own)
-        elif own or neighbors.has_aof(self._first):
+        elif own or self._first in neighbors.folders:
             if not own:
                 self._report_stopped_owner(neighbors)
             options.appenddirname = second_folder(options, self._first)
@@ -151,9 +148,8 @@ class FileClaims:
         options = self._options
         if self._has_twin and not self._is_loaded:  # If it has exited since, a new AOF would hide its data.
             raise self._in_use(self._first)
-        neighbors = Neighbors(self._files, options)
         for folder in (options.appenddirname, second_folder(options, self._first)):
-            if not neighbors.has_aof(folder) and self._reserve(self._aof_name(folder)):
+            if not self.folder.exists_in(folder) and self._reserve(self._aof_name(folder)):
                 return folder
         raise self._in_use(options.appenddirname)
 
@@ -188,9 +184,9 @@ class FileClaims:
 
     def _move_aof(self) -> None:
         """The next rewrite replaces any AOF in the new directory."""
-        name, neighbors = self._aof_folder, Neighbors(self._files, self._options)
-        owner = neighbors.owners.get(name)
-        is_taken = owner is not None and neighbors.has_aof(name) and not neighbors.is_same(owner)
+        name = self._aof_folder
+        owner = read_owner(self._files, name + owner_suffix(self._options))
+        is_taken = owner is not None and self.folder.exists_in(name) and not owner.is_same(self._options)
         if (is_taken and self._dir != self._first_dir) or not self._reserve(self._aof_name(name)):
             raise self._in_use(name)
         self._owner = None
@@ -287,7 +283,7 @@ class FileClaims:
     def close(self, *, has_snapshot: bool) -> None:
         with suppress(*RESOURCE_ERRORS):
             is_away = has_snapshot and self._aof_dir != self._dir
-            if is_away and not Neighbors(self._files, self._options).has_aof(self._aof_folder):
+            if is_away and not self.folder.exists_in(self._aof_folder):
                 self._aof_dir = self._dir  # A start here loads the final snapshot.
                 self.note_snapshot()
         self._writer.wait(_WAIT_MS)

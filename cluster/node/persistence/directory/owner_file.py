@@ -8,56 +8,15 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable
-from typing import NamedTuple
 from zlib import crc32
 
+from starling.cluster.durability.data_files import SeenSnapshot
+from starling.cluster.durability.owners import Owner
 from starling.cluster.node.runtime.errors import RESOURCE_ERRORS, error_text
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.world import Files, Wait, World
-from starling.cluster.spec.options import DIRECTIVES, ServerOptions
 
-UNREADABLE = "?"
-"""The fingerprint of an incoming snapshot that could not be read."""
 _SAMPLE_BYTES = 1 << 14
-
-
-class SeenSnapshot(NamedTuple):
-    """An RDB file that the server has started with, saved or received.
-
-    fingerprint         identifies its contents, and is "" if there was no file
-    changed_ns          its file time
-    base_changed_ns     that of the AOF's base file, which also changes if the whole directory is copied
-    seen_s              the time then; `sequence` and `size_bytes` are those of the AOF. A snapshot that the
-                        server saves later records at least these three values.
-    incoming            the fingerprint of a full sync's snapshot that is about to replace it
-    """
-
-    fingerprint: str
-    changed_ns: int
-    base_changed_ns: int
-    seen_s: int
-    sequence: int
-    size_bytes: int
-    incoming: str = ""
-
-
-class Owner(NamedTuple):
-    """`cluster_config_file` is "" for a standalone server. `snapshots` is keyed by `dbfilename`. After CONFIG
-    SET, it also has the name from the start, because the next start may use either. `aof_dir` is set if
-    CONFIG SET dir has left the current AOF in another working directory than this file. `port` tells
-    a new `dbfilename` from a further server.
-    """
-
-    cluster_config_file: str
-    snapshots: dict[str, SeenSnapshot]
-    aof_dir: str = ""
-    port: str = ""
-
-
-def owner_suffix(options: ServerOptions) -> str:
-    """Returns what follows the name of the AOF directory in that of its owner file."""
-    is_default = options.appendfilename == DIRECTIVES["appendfilename"].default
-    return ".owner" if is_default else f".{options.appendfilename}.owner"
 
 
 def read_owner(files: Files, name: str) -> Owner | None:

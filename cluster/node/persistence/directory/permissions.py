@@ -18,7 +18,7 @@ from starling.cluster.spec.options import ServerOptions
 def make_data_private(folder: AofFolder, options: ServerOptions, log: Log) -> None:
     """Call this after loading, and before the owner file records the file times. A failure is only logged.
 
-    A chmod changes a file's time, by which file_choice.py orders the snapshot and the AOF. The AOF is
+    A chmod changes a file's time, by which start_cases.py orders the snapshot and the AOF. The AOF is
     therefore closed by the mode of its directory.
     """
     files = folder.files

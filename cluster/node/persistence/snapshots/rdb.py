@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable
 from functools import partial
 from typing import Protocol
 
+from starling.cluster.durability.data_files import DEFAULT_NAME, NAME_FIELD
 from starling.cluster.node.persistence.delays import slowed
 from starling.cluster.node.persistence.loading import LoadError, Work, finish_rdb
 from starling.cluster.node.persistence.snapshots.child_progress import RDB, ChildProgress, ChildTracker
@@ -20,9 +21,6 @@ from starling.protocol import search_definitions
 from starling.protocol.aof_trailers import SEED_FIELD
 from starling.protocol.rdb.errors import CorruptFile
 
-NAME_FIELD = b"starling-dbfilename"
-"""The auxiliary field with a `dbfilename` other than DEFAULT_NAME. Servers may share a directory."""
-DEFAULT_NAME = "dump.rdb"
 DATABASES_FIELD = b"starling-databases"
 """The auxiliary field with the number of databases that the keys of a cluster node need. A replica with
 fewer then refuses the full sync before it has dropped its own data.

@@ -6,12 +6,14 @@ from collections.abc import Callable, Generator
 from dataclasses import dataclass, replace
 from functools import partial
 
+from starling.cluster.durability.data_files import DataFiles
+from starling.cluster.durability.start_cases import Choice, choose
 from starling.cluster.engine.engine import Engine
 from starling.cluster.node.persistence.aof.rewrite import AofRewriter
 from starling.cluster.node.persistence.aof.writer import WAITING, AofWriter
 from starling.cluster.node.persistence.directory.aof_folder import AofFolderError, kept_name
 from starling.cluster.node.persistence.directory.claims import FileClaims
-from starling.cluster.node.persistence.directory.file_choice import Choice, DataFiles
+from starling.cluster.node.persistence.directory.facts import read_data_files
 from starling.cluster.node.persistence.directory.file_question import which_file
 from starling.cluster.node.persistence.directory.permissions import make_data_private
 from starling.cluster.node.persistence.loading import LoadError, Loading, Work
@@ -90,7 +92,7 @@ class DataSet:
         return ""
 
     def load(self, done: Callable[[LoadError | None], None]) -> None:
-        """Loads the newer file at startup (file_choice.py), and converts it if `appendonly` names the other.
+        """Loads the newer file at startup (start_cases.py), and converts it if `appendonly` names the other.
         `done` is called when loading ends, which may be before or after this method returns.
         """
 
@@ -101,47 +103,34 @@ class DataSet:
                 self.claims.loaded()
             done(error)
 
-        appendonly = self.server.options.appendonly
         try:
-            if appendonly:
-                self._folder.read()
-            else:
-                self._folder.read_manifest()
-            files = DataFiles(self._folder, self.server.options)
-            loads_aof, has_all = self._choose(files)
+            work, source = self._plan()
         except LoadError as error:
             ended(error)
-            return
+        else:
+            self.loading.begin(work, source, ended)
+
+    def _plan(self) -> tuple[Work, AofLoader | RdbPersistence]:
+        """Raises LoadError if the files are unreadable, or the operator must choose."""
+        options, folder, claims = self.server.options, self._folder, self.claims
+        try:
+            folder.read() if options.appendonly else folder.read_manifest()
+            files = read_data_files(folder, options, claims.seen_snapshot, is_shared=claims.shares_snapshot)
+            if (choice := choose(files)) is Choice.ASK:
+                raise LoadError(which_file(self.world.files, options))
         except (AofFolderError, OSError) as error:
             advice = f". {self._aof_loader.advice()}" if isinstance(error.__cause__, CorruptManifest) else ""
-            ended(LoadError(f"Fatal error: can't read the AOF manifest or a data file: {error}{advice}"))
-            return
-        if loads_aof:
-            work = self._load_aof(files, has_all=has_all) if appendonly else self._convert_aof(files)
-            self.loading.begin(work, self._aof_loader, ended)
-            return
-        if not has_all:
-            self._folder.must_keep = bool(self._folder.manifest.files)
-            self._folder.is_outdated = files.record.is_same and files.record.state == b"outdated"
+            raise LoadError(
+                f"Fatal error: can't read the AOF manifest or a data file: {error}{advice}"
+            ) from error
+        if choice in (Choice.AOF, Choice.AOF_KEEP):
+            has_all = choice is Choice.AOF
+            work = self._load_aof(files, has_all=has_all) if options.appendonly else self._convert_aof(files)
+            return work, self._aof_loader
+        if choice is Choice.RDB_KEEP:
+            folder.must_keep, folder.is_outdated = bool(files.aof), files.was(b"outdated")
             self.log("warning", "The AOF was not loaded, and may have writes that the RDB file lacks.")
-        self.loading.begin(self._convert_rdb(files) if appendonly else self._load_rdb(), self.rdb, ended)
-
-    def _choose(self, files: DataFiles) -> Choice:
-        """Raises LoadError if the operator must choose, or OSError."""
-        options, claims = self.server.options, self.claims
-        if claims.shares_snapshot:
-            files.ignore_shared_snapshot()
-        is_first = options.appendonly and options.is_derived("appendonly") and claims.seen_snapshot is None
-        choice = files.choose_after_redis() if is_first else files.choose()
-        if choice is None:
-            raise LoadError(which_file(self.world.files, options))
-        if claims.shares_snapshot or not (
-            choice.loads_aof and files.is_snapshot_copied_in(claims.seen_snapshot)
-        ):
-            return choice
-        if options.appendonly:
-            raise LoadError(which_file(self.world.files, options))
-        return Choice(loads_aof=False, has_all=False)
+        return self._convert_rdb(files) if options.appendonly else self._load_rdb(), self.rdb
 
     def _starts_as_replica(self) -> bool:
         server = self.server
@@ -228,7 +217,7 @@ class DataSet:
                 f"{error}. To start without the AOF, move {options.appenddirname} away"
             ) from error
         if options.save:
-            if files.has_snapshot and not files.snapshot.is_empty:
+            if files.snapshot.exists and not files.snapshot.is_empty:
                 self._keep_snapshot()  # The operator may have meant to return to it.
             self.rdb.schedule()
 
