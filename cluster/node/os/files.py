@@ -101,7 +101,12 @@ class OsFiles:
 
     def sync_folder(self, name: str) -> None:
         with self._opened(name, os.O_RDONLY | os.O_DIRECTORY) as descriptor:
-            self.calls.fsync(descriptor)
+            try:
+                self.calls.fsync(descriptor)
+            except OSError as error:
+                # VirtualBox and SMB shares cannot fsync a directory. Redis runs there too.
+                if error.errno not in (errno.EINVAL, errno.EBADF, errno.ENOTSUP):
+                    raise
 
     def truncate(self, name: str, size_bytes: int) -> None:
         with self._opened(name, os.O_WRONLY) as descriptor:
@@ -191,12 +196,8 @@ class OsFiles:
 
     def _parts(self, name: str, part_bytes: int) -> Iterator[bytes]:
         with self._opened(name, os.O_RDONLY) as descriptor:
-            try:
-                while part := self.calls.read(descriptor, part_bytes):
-                    yield part
-            except OSError as error:
-                error.filename = name
-                raise
+            while part := self.calls.read(descriptor, part_bytes):
+                yield part
 
     def _write(self, descriptor: int, data: bytes) -> None:
         left = memoryview(data)
@@ -208,6 +209,9 @@ class OsFiles:
         descriptor = self.calls.open(name, flags)
         try:
             yield descriptor
+        except OSError as error:
+            error.filename = error.filename or name  # A call on a descriptor names no file.
+            raise
         finally:
             self.calls.close(descriptor)
 

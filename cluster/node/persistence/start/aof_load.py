@@ -87,8 +87,9 @@ class AofLoader:
             raise LoadError(str(error)) from error
         except OSError as error:
             self._clear()
+            name = error.filename or f"in {self._server.options.appenddirname}"
             raise LoadError(
-                f"Fatal error: can't open the append log file {error.filename} for reading: {error.strerror}"
+                f"Fatal error: can't open the append log file {name} for reading: {error.strerror}"
                 + (f". {self.advice()}" if isinstance(error, FileNotFoundError) else "")
             ) from error
         if not files:

@@ -246,8 +246,9 @@ class DataSet:
                 self.aof.backlog.restore(self._aof_end[1])
             self.aof_rewriter.loaded()
         except OSError as error:
+            name = error.filename or f"in {self.server.options.appenddirname}"
             raise LoadError(
-                f"Fatal error: can't open the append-only file {error.filename}: {error.strerror}{_OPT_OUT}"
+                f"Fatal error: can't open the append-only file {name}: {error.strerror}{_OPT_OUT}"
             ) from error
         if not has_all and not self._has_reached(_position(files.snapshot.aux)):
             self._keep_snapshot()

@@ -1,0 +1,46 @@
+"""Tests starts that must neither lose data silently, nor stop without need or advice."""
+
+import errno
+import os
+import stat
+
+import pytest
+
+from starling.cluster.node.clients.ports import StartError
+from starling.tools.sim.nodes.file_calls import SimFileCalls
+from tests.cluster.node.single import SingleNode
+
+
+def written(**settings):
+    single = SingleNode(real_defaults=True, **settings)
+    single.connect().send(b"SET a 1\r\n", wait_ms=300)
+    return single
+
+
+def value(single):
+    return single.connect().send(b"GET a\r\n").split()[-1]
+
+
+def fail_folder_fsyncs(monkeypatch, number):
+    fsync = SimFileCalls.fsync
+
+    def failing(calls, descriptor):
+        if stat.S_ISDIR(calls.stat(descriptor).st_mode):
+            raise OSError(number, os.strerror(number))
+        fsync(calls, descriptor)
+
+    monkeypatch.setattr(SimFileCalls, "fsync", failing)
+
+
+def test_a_node_runs_where_directories_cannot_be_fsynced(monkeypatch):
+    fail_folder_fsyncs(monkeypatch, errno.EINVAL)
+    single = written()
+    single.restart()
+    assert value(single) == b"1"
+
+
+def test_a_failed_fsync_names_its_directory(monkeypatch):
+    single = written()
+    fail_folder_fsyncs(monkeypatch, errno.EIO)
+    with pytest.raises(StartError, match="file appendonlydir: Input/output error"):
+        single.restart()
