@@ -25,6 +25,7 @@ from starling.cluster.node.engine_host import ProcessInfo
 from starling.cluster.node.lifecycle.os_service import TITLE, OsService, can_set_title
 from starling.cluster.node.os.busy_timer import stop_busy_timer
 from starling.cluster.node.os.log_outputs import Syslog, follow_rotation, open_log
+from starling.cluster.node.os.permission_advice import with_permission_advice
 from starling.cluster.node.os.readiness import MULTIPLEXING_API
 from starling.cluster.node.os.supervisor import become_daemon, find_supervisor
 from starling.cluster.node.os.title import set_title
@@ -107,7 +108,7 @@ def main(argv: list[str]) -> int:
         sys.stderr.write(str(error))
         return 1
     except OSError as error:
-        sys.stderr.write(f"Can't open the log file: {error.strerror}\n")
+        sys.stderr.write(with_permission_advice(f"Can't open the log file: {error.strerror}", error) + "\n")
         return 1
     log = _open_log(options, partial(_write_log, world, log_path))
     _greet(log, REDIS_VERSIONS[options.reported_redis_version], has_config=bool(argv), warnings=warnings)
@@ -216,7 +217,7 @@ def _run(world: OsWorld, options: ServerOptions, log: Log, service: OsService, p
         node.start(lambda: _announce(world, options, node.log), _freeze_gc)
     except StartError as error:
         log.role = "M"
-        log("warning", str(error))
+        log("warning", with_permission_advice(str(error), error))
         world.close()
         return 1
     if node.cluster is not None:

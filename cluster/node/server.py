@@ -41,6 +41,7 @@ from starling.cluster.node.lifecycle.stuck_scripts import StuckScripts
 from starling.cluster.node.migration.keys.migrate import Transfers
 from starling.cluster.node.monitoring.info import NodeInfo
 from starling.cluster.node.os.cgroup import fits_cgroup
+from starling.cluster.node.os.permission_advice import with_permission_advice
 from starling.cluster.node.persistence.directory.aof_folder import AofFolder
 from starling.cluster.node.persistence.directory.claims import FileClaims
 from starling.cluster.node.persistence.loading import LoadError
@@ -257,7 +258,7 @@ class ServerNode:
         if error is not None and self._is_starting:
             raise StartError(str(error)) from error
         if error is not None:
-            self.fatal(str(error))
+            self.fatal(with_permission_advice(str(error), error))
             return
         self.persistence.data_set.resume_history()
         if (cluster := self.cluster) is not None:

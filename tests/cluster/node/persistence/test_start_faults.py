@@ -7,6 +7,7 @@ import stat
 import pytest
 
 from starling.cluster.node.clients.ports import StartError
+from starling.cluster.node.os.permission_advice import with_permission_advice
 from starling.tools.sim.nodes.file_calls import SimFileCalls
 from tests.cluster.node.single import SingleNode
 
@@ -44,3 +45,12 @@ def test_a_failed_fsync_names_its_directory(monkeypatch):
     fail_folder_fsyncs(monkeypatch, errno.EIO)
     with pytest.raises(StartError, match="file appendonlydir: Input/output error"):
         single.restart()
+
+
+def test_a_denied_file_is_named_with_its_owner_and_the_remedy(tmp_path, monkeypatch):
+    (path := tmp_path / "starling.log").touch()
+    monkeypatch.setattr(os, "geteuid", lambda: 54321)
+    error = StartError()
+    error.__cause__ = PermissionError(errno.EACCES, "Permission denied", str(path))
+    text = with_permission_advice("Stopped.", error)
+    assert text.startswith(f"Stopped. {path} belongs to ") and f"`chown -R 54321 {path}`" in text
