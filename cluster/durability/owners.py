@@ -109,9 +109,9 @@ class Neighbors:
         return bool(config) and any(known.get(each, name == DEFAULT_NAME) for each in others)
 
     def folders_of_same_port(self) -> list[str]:
-        """Returns the AOF directories of the standalone servers that have last run on this node's port."""
+        """Returns the AOF directories of the servers that have last run on this node's port."""
         same = (each for each, owner in self.owners.items() if owner.port == client_port(self.options))
-        return [each for each in same if not self.owners[each].cluster_config_file and each in self.folders]
+        return [each for each in same if each in self.folders]
 
     def moved_aof(self) -> str:
         """Returns why the node must not start if it has written its AOF in another directory since."""

@@ -67,9 +67,10 @@ class FileClaims:
         if own and self._reserve(self._aof_name(own)):
             options.appenddirname = self._aof_folder = own
             self._owner = neighbors.owners.get(own)
-        elif own or self._first in neighbors.folders:
-            if not own:
-                self._report_stopped_owner(neighbors)
+            return
+        if not own:
+            self._report_stopped_owner(neighbors)
+        if own or self._first in neighbors.folders:
             options.appenddirname = second_folder(options, self._first)
             if (owner := neighbors.owners.get(own)) and owner.cluster_config_file == config_file(options):
                 self._has_twin = options.cluster_enabled or list(owner.snapshots) == [options.dbfilename]
@@ -77,7 +78,8 @@ class FileClaims:
     def _report_stopped_owner(self, neighbors: Neighbors) -> None:
         """No file proves whether this is a further server, or an AOF's owner with a new name."""
         options, same_port = self._options, neighbors.folders_of_same_port()
-        folder = next((each for each in (*same_port, self._first) if self._is_free(self._aof_name(each))), "")
+        folders = (each for each in (*same_port, self._first) if each in neighbors.folders)
+        folder = next((each for each in folders if self._is_free(self._aof_name(each))), "")
         if not folder:
             return
         owner = neighbors.owners.get(folder)
@@ -92,8 +94,10 @@ class FileClaims:
             remedy += f" and 'appenddirname {folder}'" if folder != self._first else ""
         second = second_folder(options, self._first)
         # Starting empty would be a loss if the owner's clients come here, or if Redis would load this AOF.
-        is_expected = states_appendonly(options) or (options.appendonly and folder in same_port)
-        if is_expected and self._files.size_bytes(options.dbfilename) is None:
+        # An older snapshot under the new name would hide that loss from the owner's clients.
+        would_use = options.appendonly or options.is_derived("appendonly")
+        is_empty = self._files.size_bytes(options.dbfilename) is None
+        if (would_use and folder in same_port) or (states_appendonly(options) and is_empty):
             raise OSError(
                 errno.EEXIST,
                 f"{text} If that is this server, {remedy}. Otherwise set 'appenddirname {second}'.",

@@ -54,3 +54,27 @@ def test_a_denied_file_is_named_with_its_owner_and_the_remedy(tmp_path, monkeypa
     error.__cause__ = PermissionError(errno.EACCES, "Permission denied", str(path))
     text = with_permission_advice("Stopped.", error)
     assert text.startswith(f"Stopped. {path} belongs to ") and f"`chown -R 54321 {path}`" in text
+
+
+@pytest.mark.parametrize(
+    ("before", "after"),
+    [
+        ({}, {"dbfilename": "b.rdb", "save": ""}),
+        ({"cluster_enabled": "yes"}, {"cluster_config_file": "b.conf"}),
+        ({"cluster_enabled": "yes"}, {"cluster_enabled": "no", "dbfilename": "b.rdb"}),
+    ],
+)
+def test_new_flags_on_the_same_port_stop_the_start(before, after):
+    with pytest.raises(StartError, match="If that is this server"):
+        written(**before).restart(**after)
+
+
+def test_an_older_snapshot_under_the_new_name_does_not_hide_the_aof():
+    single = written()
+    single.connect().send(b"SAVE\r\nINCR a\r\n", wait_ms=300)
+    single.disk.contents["b.rdb"] = single.disk.contents["dump.rdb"]
+    with pytest.raises(StartError, match=r"delete appendonlydir\.owner"):
+        single.restart(dbfilename="b.rdb")
+    del single.disk.contents["appendonlydir.owner"]
+    single.restart(appendonly="yes")
+    assert value(single) == b"2"
