@@ -102,6 +102,8 @@ class DataFiles:
     snapshot: DataFile
     fingerprint: str
     aof: tuple[DataFile, ...]
+    aof_tail: bytes
+    """The last bytes of the last file that has any."""
     sequence: int
     has_old_style_aof: bool
     seen: SeenSnapshot | None

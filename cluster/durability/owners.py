@@ -17,13 +17,14 @@ class Owner(NamedTuple):
     """`cluster_config_file` is "" for a standalone server. `snapshots` is keyed by `dbfilename`. After CONFIG
     SET, it also has the name from the start, because the next start may use either. `aof_dir` is set if
     CONFIG SET dir has left the current AOF in another working directory than this file. `port` tells
-    a new `dbfilename` from a further server.
+    a new `dbfilename` from a further server. `inode` is the snapshot's, as from Files.inode().
     """
 
     cluster_config_file: str
     snapshots: dict[str, SeenSnapshot]
     aof_dir: str = ""
     port: str = ""
+    inode: tuple[str, ...] = ()
 
     def is_same(self, options: ServerOptions) -> bool:
         if config_file(options) and self.cluster_config_file:

@@ -9,7 +9,8 @@ from collections.abc import Callable
 from enum import Enum
 from typing import Final, NamedTuple
 
-from starling.cluster.durability.data_files import DEFAULT_NAME, UNREADABLE, DataFiles
+from starling.cluster.durability.data_files import AOF_FIELD, DEFAULT_NAME, UNREADABLE, DataFiles
+from starling.protocol.aof_trailers import CHECKSUM, SEED_FIELD
 
 
 class Choice(Enum):
@@ -73,6 +74,18 @@ def _is_copied_in(files: DataFiles) -> bool:
     return not is_saved_since and seen.incoming not in (files.fingerprint, UNREADABLE)
 
 
+def _is_back_from_redis(files: DataFiles) -> bool:
+    """Whether Redis has written both files since the owner file. It writes no checksums and no seed."""
+    seen, snapshot, tail = files.seen, files.snapshot, files.aof_tail
+    if seen is None or AOF_FIELD in snapshot.aux or snapshot.saved_s < seen.seen_s:
+        return False
+    if (files.sequence, files.aof_bytes) <= (seen.sequence, seen.size_bytes):
+        return False
+    if files.base.aux and files.aof_bytes == files.base.size_bytes:
+        return SEED_FIELD not in files.base.aux and files.sequence > seen.sequence
+    return tail.endswith(b"\r\n") and not CHECKSUM.fullmatch(tail, max(0, tail.rfind(b"#")))
+
+
 def _is_aof_later(files: DataFiles) -> bool:
     """Whether the AOF was appended to or rewritten after the snapshot."""
     record, base, snapshot = files.record, files.base, files.snapshot
@@ -128,6 +141,8 @@ CASES: Final = (
     Case("blank AOF", _is_blank, RDB, None),
     Case("unusable AOF", _is_unusable, None, RDB_KEEP),
     Case("same data", lambda files: files.was(b"on") and not files.growth_bytes, AOF, RDB),
+    # Redis may have turned the AOF off before its last save.
+    Case("back from Redis", _is_back_from_redis, AOF_KEEP, None),
     Case("snapshot copied in", _is_copied_in, ASK, RDB_KEEP),
     # Without save points, the node may have run as a cache for any time since it turned the AOF off, and no
     # file would show that.

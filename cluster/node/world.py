@@ -244,6 +244,11 @@ class Files(Protocol):
     def changed_ns(self, name: str) -> int:
         """Returns the Unix time of the last change to a file's inode, or 0 for no file. Raises OSError."""
 
+    def inode(self, name: str) -> tuple[str, str]:
+        """Returns two texts. Writing or replacing the file changes the first, and a chmod, a chown or a hard
+        link the second. Raises OSError.
+        """
+
     def truncate(self, name: str, size_bytes: int) -> None:
         """Truncates a file and fsyncs it. Raises OSError."""
 

@@ -54,6 +54,12 @@ class OsFiles:
         status = self._status(name)
         return 0 if status is None else status.st_ctime_ns
 
+    def inode(self, name: str) -> tuple[str, str]:
+        if (status := self._status(name)) is None:
+            return "", ""
+        access = f"{status.st_mode:o}:{status.st_uid}:{status.st_gid}:{status.st_nlink}"
+        return f"{status.st_ino}:{status.st_mtime_ns}", access
+
     def synced_bytes(self, name: str) -> int | None:
         return self.calls.synced_size(name)
 

@@ -111,6 +111,10 @@ class FileClaims:
     def seen_snapshot(self) -> SeenSnapshot | None:
         return self._owner.snapshots.get(self._options.dbfilename) if self._owner else None
 
+    @property
+    def seen_inode(self) -> tuple[str, ...]:
+        return self._owner.inode if self._owner else ()
+
     def loaded(self) -> None:
         """Records the owner and the snapshot, once the data has been loaded."""
         self._is_loaded, self._first_name = True, self._options.dbfilename
@@ -255,7 +259,7 @@ class FileClaims:
                 seen = before
             elif before is not None and before.incoming not in (seen.fingerprint, UNREADABLE):
                 seen = seen._replace(incoming=before.incoming)
-            if (owner := self._owner_with(seen)) != self._owner:
+            if (owner := self._owner_with(seen)._replace(inode=files.inode(name))) != self._owner:
                 self._store(owner)
 
     def expect_snapshot(self, temporary: str, done: Callable[[str], None]) -> None:
@@ -274,7 +278,8 @@ class FileClaims:
         before = self._owner.snapshots if self._owner else {}
         snapshots = {self._first_name: before.get(self._first_name, seen), self._options.dbfilename: seen}
         aof_dir = "" if self._aof_dir == self._dir else self._aof_dir
-        return Owner(config_file(self._options), snapshots, aof_dir, client_port(self._options))
+        inode = self._owner.inode if self._owner else ()
+        return Owner(config_file(self._options), snapshots, aof_dir, client_port(self._options), inode)
 
     @property
     def _owner_name(self) -> str:

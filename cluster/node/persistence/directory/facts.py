@@ -18,15 +18,30 @@ _HEAD_BYTES = 1 << 14
 
 
 def read_data_files(
-    folder: AofFolder, options: ServerOptions, seen: SeenSnapshot | None = None, *, is_shared: bool = False
+    folder: AofFolder,
+    options: ServerOptions,
+    seen: SeenSnapshot | None = None,
+    seen_inode: tuple[str, ...] = (),
+    *,
+    is_shared: bool = False,
 ) -> DataFiles:
     """The manifest must have been read."""
     files, manifest = folder.files, folder.manifest
     snapshot = _read_file(files, options.dbfilename)
     found = fingerprint(files, options.dbfilename) if snapshot.head.startswith(MAGICS) else ""
     aof = tuple(_read_file(files, folder.path(each.name)) for each in manifest.files)
+    contents, access = files.inode(options.dbfilename)
+    if seen and found == seen.fingerprint and seen_inode[:1] == (contents,) and seen_inode[1:] != (access,):
+        snapshot.changed_ns = seen.changed_ns  # A chmod or chown explains the later file time.
+    tail = b""
+    for listed, file in zip(manifest.files, aof, strict=True):
+        if file.head:
+            start = max(0, file.size_bytes - _HEAD_BYTES)
+            tail = files.read_range(folder.path(listed.name), start, file.size_bytes)
     is_old_style = folder.is_old_style()
-    return DataFiles(options, snapshot, found, aof, manifest.base_sequence, is_old_style, seen, is_shared)
+    return DataFiles(
+        options, snapshot, found, aof, tail, manifest.base_sequence, is_old_style, seen, is_shared
+    )
 
 
 def read_neighbors(unread: AofFolder, options: ServerOptions) -> Neighbors:

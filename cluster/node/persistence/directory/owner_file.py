@@ -27,7 +27,10 @@ def read_owner(files: Files, name: str) -> Owner | None:
         types = [str, int, int, int, int, int, str]
         is_valid = snapshots and all(list(map(type, each)) == types for each in snapshots.values())
         aof_dir, port = str(stored.get("aof_dir", "")), str(stored.get("port", ""))
-        return Owner(str(stored["cluster_config_file"]), snapshots, aof_dir, port) if is_valid else None
+        inode = tuple(map(str, stored.get("inode", ())))
+        return (
+            Owner(str(stored["cluster_config_file"]), snapshots, aof_dir, port, inode) if is_valid else None
+        )
     except (ValueError, LookupError, TypeError, AttributeError):
         return None
 

@@ -115,9 +115,11 @@ class DataSet:
         options, folder, claims = self.server.options, self._folder, self.claims
         try:
             folder.read() if options.appendonly else folder.read_manifest()
-            files = read_data_files(folder, options, claims.seen_snapshot, is_shared=claims.shares_snapshot)
+            files = read_data_files(
+                folder, options, claims.seen_snapshot, claims.seen_inode, is_shared=claims.shares_snapshot
+            )
             if (choice := choose(files)) is Choice.ASK:
-                raise LoadError(which_file(self.world.files, options))
+                raise LoadError(which_file(self.world.files, files))
         except (AofFolderError, OSError) as error:
             advice = f". {self._aof_loader.advice()}" if isinstance(error.__cause__, CorruptManifest) else ""
             raise LoadError(

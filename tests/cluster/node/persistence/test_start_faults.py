@@ -7,6 +7,7 @@ import stat
 import pytest
 
 from starling.cluster.node.clients.ports import StartError
+from starling.cluster.node.os.files import OsFiles
 from starling.cluster.node.os.permission_advice import with_permission_advice
 from starling.tools.sim.nodes.file_calls import SimFileCalls
 from tests.cluster.node.single import SingleNode
@@ -78,3 +79,26 @@ def test_an_older_snapshot_under_the_new_name_does_not_hide_the_aof():
     del single.disk.contents["appendonlydir.owner"]
     single.restart(appendonly="yes")
     assert value(single) == b"2"
+
+
+def test_a_chmod_of_the_snapshot_does_not_stop_the_start(monkeypatch):
+    single = written()
+    single.connect().send(b"SAVE\r\nINCR a\r\n", wait_ms=300)
+    single.disk.contents["dump.rdb"] = single.disk.contents["dump.rdb"]
+    with pytest.raises(StartError, match=r"later writes than dump\.rdb\. To load the AOF"):
+        single.restart()
+    inode = OsFiles.inode  # The simulated disk has no modes.
+    monkeypatch.setattr(OsFiles, "inode", lambda files, name: (inode(files, name)[0], "100644:0:0:1"))
+    single.restart()
+    assert value(single) == b"2"
+
+
+def test_the_aof_is_loaded_after_redis_has_continued_it():
+    single, other = written(), SingleNode()
+    other.simulation.run_for(5000)
+    other.connect().send(b"SET a 2\r\nSAVE\r\n", wait_ms=300)
+    single.world.kill()
+    single.disk.contents["appendonlydir/appendonly.aof.1.incr.aof"] += b"*2\r\n$4\r\nINCR\r\n$1\r\na\r\n"
+    single.disk.contents["dump.rdb"] = other.disk.contents["dump.rdb"]
+    single.start()
+    assert value(single) == b"2" and "dump.rdb.kept-1" in single.disk.contents
