@@ -419,6 +419,8 @@ class ServerNode:
                 **events,
             }
             checks["data proof"] = cluster.data_proof.tick
+        else:
+            checks["AOF end"] = files.synced_end.tick
         return (
             {
                 "stalls": self.clients.stalls.tick,
@@ -497,6 +499,8 @@ class ServerNode:
         self.before_reply()  # Closing it forgets an error of the last fsync, which some replies await.
         if self.cluster is not None:
             self.cluster.data_proof.stop(has_snapshot=has_snapshot)
+        else:
+            self.persistence.synced_end.close()
         self.stored_changes.flush()
         self.persistence.aof.stop()
         self.persistence.claims.close(has_snapshot=has_snapshot)

@@ -161,7 +161,7 @@ def test_a_rewrite_on_a_full_disk_keeps_the_old_files(server: Server) -> None:
     server.limit(NO_LIMIT)
     assert client.set("b", "goes on") is True
     server.wait_for("aof_buffer_length", 0)
-    names = {each.name for each in (server.data / "appendonlydir").iterdir()}
+    names = {each.name for each in (server.data / "appendonlydir").iterdir() if ".synced" not in each.name}
     names.discard("appendonly.aof.2.incr.aof")  # Only Redis goes on in a new file.
     assert names == {"appendonly.aof.1.base.rdb", "appendonly.aof.manifest", "appendonly.aof.1.incr.aof"}
     assert "Background AOF rewrite terminated" in server.node.log

@@ -9,6 +9,8 @@ from pathlib import Path
 from zlib import crc32
 
 from starling.cluster.node.os.file_calls import OsFileCalls
+from starling.cluster.node.os.files import OsFiles
+from starling.cluster.node.persistence.aof.synced_end import SUFFIX, missing_bytes
 from starling.protocol.aof import Annotation, AofReader, CorruptAof
 from starling.protocol.aof_check import Edit, Verdict, cut_names, examine, finish
 from starling.protocol.aof_manifest import CorruptManifest, Manifest, file_named, parse_manifest
@@ -23,7 +25,7 @@ from starling.tools.check_files.aof_listing import (
 )
 from starling.tools.check_files.aof_repair import Draft, repair_step, restore_rdb_byte
 from starling.tools.check_files.rdb import RdbFindings, Report, check_rdb
-from starling.tools.lib.files.durable import write_file
+from starling.tools.lib.files.durable import sync_folder, write_file
 
 _RDB_CHECKSUM_BYTES = 8
 _USE_FIX = "is not valid. Use the --fix option to try fixing it."
@@ -70,7 +72,19 @@ class Checker:
         crc = self._check_files(path.parent, manifest)
         if not manifest.increments and (unlisted := increment_after(path, crc)):
             self._check_files(path.parent, self._rebuild(path, f"{path.name}: does not list {unlisted.name}"))
+        self._check_end(path, manifest)
         self.report("All AOF files and manifest are valid")
+
+    def _check_end(self, path: Path, manifest: Manifest) -> None:
+        record = path.with_name(path.name.removesuffix(MANIFEST_SUFFIX) + SUFFIX)
+        paths = [str(path.parent / each.name) for each in manifest.files]
+        if missing := missing_bytes(OsFiles(), str(record), paths):
+            name = manifest.files[-1].name
+            self.report(f"{name}: lacks at least {missing} bytes that were fsynced")
+            if not self.fix:
+                raise CheckFailed(f"AOF {name} {_USE_FIX}")
+            self._ask(f"accept {name} without those writes")
+            _remove_record(record)
 
     def _rebuild(self, path: Path, fault: str) -> Manifest:
         if not self.fix or not (manifest := rebuilt_manifest(path, self._crc_after_base)).files:
@@ -170,6 +184,8 @@ class Checker:
             raise CheckFailed("Aborting...")
 
     def _save(self, draft: Draft, outcome: str, detail: str = "") -> None:
+        # The operator has agreed to this change, which may shorten the file.
+        _remove_record(draft.path.with_name(draft.path.name.rsplit(".", 3)[0] + SUFFIX))
         if kept := draft.save():
             self.report(f"The previous bytes, from the first change on, are kept as {kept.name}")
         self.report(f"Successfully {outcome} AOF {draft.path.name}{detail}")
@@ -234,6 +250,12 @@ class Checker:
                         has_earlier, self._reached_s = True, record.unix_s
                     at = reader.position
         return None, has_earlier
+
+
+def _remove_record(path: Path) -> None:
+    with suppress(FileNotFoundError):
+        path.unlink()
+        sync_folder(path.parent)
 
 
 def _last_resort(path: Path) -> str:

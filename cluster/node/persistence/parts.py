@@ -7,6 +7,7 @@ from typing import Protocol
 
 from starling.cluster.engine.engine import Engine
 from starling.cluster.node.persistence.aof.rewrite import AofRewriter
+from starling.cluster.node.persistence.aof.synced_end import SyncedEnd
 from starling.cluster.node.persistence.aof.writer import AofHost, AofWriter
 from starling.cluster.node.persistence.directory.claims import FileClaims
 from starling.cluster.node.persistence.loading import Loading
@@ -40,6 +41,7 @@ class Persistence:
         self.loading = Loading(world, log, server)
         children = ChildTracker(world)
         self.aof = AofWriter(world, log, server, claims.folder, children, host)
+        self.synced_end = SyncedEnd(world, self.aof)
         aux = partial(_rdb_aux, server)
         self.rdb = RdbPersistence(
             world,

@@ -13,6 +13,7 @@ from collections.abc import Generator, Iterator
 
 from starling.cluster.engine.engine import Engine
 from starling.cluster.node.persistence.aof.segments import last_checkpoint
+from starling.cluster.node.persistence.aof.synced_end import SUFFIX, missing_bytes
 from starling.cluster.node.persistence.delays import pause, slowed
 from starling.cluster.node.persistence.directory.aof_folder import AofFolder, AofFolderError
 from starling.cluster.node.persistence.loading import LoadError, Work, finish_rdb
@@ -78,6 +79,8 @@ class AofLoader:
             self._folder.read()
             files = self._folder.manifest.files
             self.total_bytes = sum(map(self._folder.size_bytes, files))
+            if self._server.core is None and not tolerates_damage and self._folder.manifest.increments:
+                self._check_end()
             for file in files:
                 if not self.is_partial:
                     yield from self._load(file, is_last=file is files[-1])
@@ -119,6 +122,16 @@ class AofLoader:
             return trailer, checkpoint
         return None
 
+    def _check_end(self) -> None:
+        """Raises LoadError if fsynced writes are gone. A crash or power cut cannot cause that."""
+        folder = self._folder
+        paths = [folder.path(each.name) for each in folder.manifest.files]
+        if missing := missing_bytes(self._files, folder.path(folder.prefix + SUFFIX), paths):
+            raise LoadError(
+                f"{paths[-1]} lacks at least {missing} bytes that were fsynced, as after an incomplete copy. "
+                f"Copy the whole file again, or accept the loss of those writes. {self.advice()}"
+            )
+
     def _clear(self) -> None:
         for database in self._server.databases:
             database.clear()
@@ -149,6 +162,9 @@ class AofLoader:
         if self.damage:
             self._doubt_position(data.size_bytes - end)
         if verdict.is_torn and not self.is_partial:
+            if verdict.good_bytes < (data.synced_bytes or 0):  # The next start must not miss that part.
+                self._files.remove(self._folder.path(self._folder.prefix + SUFFIX))
+                self._folder.sync()
             cut_tail(self._files, self._log, path, data, verdict)
         mark_at = end - len(REPAIRED + checksum_line(0))
         self.crc, self.is_repaired = verdict.crc, data.read(max(0, mark_at), end).startswith(REPAIRED)

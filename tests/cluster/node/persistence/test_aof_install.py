@@ -75,7 +75,9 @@ def test_the_aof_can_be_turned_off_and_on_at_any_stage(stage):
         assert writer.raw.send(b"CONFIG SET appendonly %b\r\n" % value, wait_ms=5) == b"+OK\r\n"
         writer.write()
     writer.write_until(writer.is_idle)
-    assert sum(name.startswith("appendonlydir/") for name in writer.disk.contents) == 3
+    assert (
+        sum(name.startswith("appendonlydir/") and ".synced" not in name for name in writer.disk.contents) == 3
+    )
     assert writer.restarted_count() == writer.count
 
 

@@ -39,7 +39,9 @@ def test_a_rewrite_leaves_one_base_and_one_increment(preamble: str) -> None:
         "appendonly.aof.2.incr.aof",
     ]
     assert manifest.history == []
-    folder = {name for name in single.disk.contents if name.startswith("appendonlydir/")}
+    folder = {
+        name for name in single.disk.contents if name.startswith("appendonlydir/") and ".synced" not in name
+    }
     assert folder == {MANIFEST, *(f"appendonlydir/{each.name}" for each in manifest.files)}
     assert b"$1\r\nb\r\n" in single.disk.contents["appendonlydir/appendonly.aof.2.incr.aof"]
     assert restarted(single) == b"*2\r\n$1\r\n1\r\n$1\r\n2\r\n:3\r\n"

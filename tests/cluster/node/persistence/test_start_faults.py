@@ -2,6 +2,7 @@
 
 import errno
 import os
+import random
 import stat
 
 import pytest
@@ -9,6 +10,7 @@ import pytest
 from starling.cluster.node.clients.ports import StartError
 from starling.cluster.node.os.files import OsFiles
 from starling.cluster.node.os.permission_advice import with_permission_advice
+from starling.tools.check_files.aof import Checker, CheckFailed
 from starling.tools.sim.nodes.file_calls import SimFileCalls
 from tests.cluster.node.single import SingleNode
 
@@ -102,3 +104,38 @@ def test_the_aof_is_loaded_after_redis_has_continued_it():
     single.disk.contents["dump.rdb"] = other.disk.contents["dump.rdb"]
     single.start()
     assert value(single) == b"2" and "dump.rdb.kept-1" in single.disk.contents
+
+
+@pytest.mark.parametrize("is_copy", [False, True])
+def test_an_aof_without_its_end_stops_the_start_until_it_is_accepted(tmp_path, is_copy):
+    single, name = written(), "appendonlydir/appendonly.aof.1.incr.aof"
+    shorter = single.disk.contents[name]
+    single.connect().send(b"INCR a\r\n", wait_ms=2500)
+    single.world.kill()
+    if is_copy:
+        single.disk.contents = dict(single.disk.contents)
+    single.disk.contents[name] = shorter
+    with pytest.raises(StartError, match=r"were fsynced.*check-aof --fix"):
+        single.start()
+    (folder := tmp_path / "appendonlydir").mkdir()
+    for each, data in single.disk.contents.items():
+        (tmp_path / each).write_bytes(data)
+    with pytest.raises(CheckFailed, match="--fix"):
+        Checker(lambda _: None, lambda _: True, 0).check(folder)
+    Checker(lambda _: None, lambda _: True, 0, fix=True).check(folder)
+    single.disk.contents = {f"{folder.name}/{each.name}": each.read_bytes() for each in folder.iterdir()}
+    single.restart()
+    assert value(single) == b"1"
+
+
+@pytest.mark.parametrize("policy", ["always", "everysec", "no"])
+def test_a_power_cut_is_not_taken_for_a_lost_end(policy):
+    single = written(appendfsync=policy)
+    for seed in range(6):
+        client = single.connect()
+        client.send(b"INCR a\r\n", wait_ms=450 * seed)
+        client.send(b"INCR a\r\n", wait_ms=seed)
+        single.world.kill()
+        single.disk.cut_power(random.Random(seed))
+        single.start()
+        assert single.node.is_loaded

@@ -1,0 +1,84 @@
+"""`appendonly.aof.synced`, which shows a standalone node that its AOF has lost fsynced writes.
+
+The file's extended attribute has the same size without delay, but most copies drop it. The record is never
+fsynced, and never ahead of the AOF, so a power cut can only make it prove less.
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from zlib import crc32
+
+from starling.cluster.node.persistence.aof.writer import AofWriter
+from starling.cluster.node.persistence.directory.owner_file import fingerprint
+from starling.cluster.node.runtime.errors import RESOURCE_ERRORS
+from starling.cluster.node.world import Files, Wait, World
+
+SUFFIX = ".synced"
+_INTERVAL_MS = 1000
+
+
+def _record(files: Files, paths: list[str], size_bytes: int) -> bytes:
+    """The checksum also covers which AOF this is, because file names repeat in one that replaces it."""
+    about = f"{fingerprint(files, paths[0])} {paths[-1].rpartition('.incr')[0].rpartition('.')[2]}"
+    return b"%d %08x\n" % (size_bytes, crc32(f"{size_bytes} {about}".encode()))
+
+
+def missing_bytes(files: Files, name: str, paths: list[str]) -> int:
+    """Returns how much the last of the AOF's files lacks, by the record `name`. Raises OSError."""
+    data = files.read(name) or b""
+    number, size_bytes = data[:20].partition(b" ")[0], files.size_bytes(paths[-1])
+    if size_bytes is None or not number.isdigit() or data != _record(files, paths, int(number)):
+        return 0
+    if size_bytes == int(number) > 0:  # A backup that is copied over the files leaves their attributes.
+        return 0
+    return max(0, max(int(number), files.synced_bytes(paths[-1]) or 0) - size_bytes)
+
+
+class SyncedEnd:
+    """Writes the record on a thread, at most once a second. A failure is retried in silence."""
+
+    def __init__(self, world: World, aof: AofWriter) -> None:
+        self._world, self._aof, self._folder = world, aof, aof.folder
+        self._wait: Wait | None = None
+        self._due_ms = 0
+        self._settled: tuple[str, int] | None = None
+        """The last file and the AOF's size when there was last nothing more to record."""
+
+    def tick(self) -> None:
+        if self._world.now_ms() >= self._due_ms:
+            self._start(is_final=False)
+
+    def close(self) -> None:
+        if self._wait is not None:
+            self._wait(_INTERVAL_MS)
+        self._start(is_final=True)
+        if self._wait is not None:
+            self._wait(_INTERVAL_MS)
+
+    def _start(self, *, is_final: bool) -> None:
+        files, folder = self._world.files, self._folder
+        if self._wait is not None or not folder.manifest.increments or not self._aof.size_bytes:
+            return
+        paths = [folder.path(each.name) for each in folder.manifest.files]
+        name, state = folder.path(folder.prefix + SUFFIX), (paths[-1], self._aof.size_bytes)
+        if state == self._settled and not is_final:
+            return
+        is_settled = False
+
+        def work() -> None:
+            nonlocal is_settled
+            size_bytes, synced_bytes = files.size_bytes(paths[-1]), files.synced_bytes(paths[-1])
+            if synced_bytes is None and is_final:  # The file system has no extended attributes.
+                files.sync(paths[-1])
+                synced_bytes = size_bytes
+            if synced_bytes is not None and files.read(name) != (data := _record(files, paths, synced_bytes)):
+                files.replace(name, data, durable=False)
+            is_settled = synced_bytes in (None, size_bytes)
+
+        def ended(_error: Exception | None) -> None:
+            self._wait, self._settled = None, state if is_settled else None
+
+        self._due_ms = self._world.now_ms() + _INTERVAL_MS
+        with suppress(*RESOURCE_ERRORS):
+            self._wait = self._world.in_background(work, ended)
