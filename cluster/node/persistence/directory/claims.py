@@ -21,7 +21,7 @@ from starling.cluster.durability.owners import (
     states_appendonly,
 )
 from starling.cluster.node.persistence.directory.aof_folder import AofFolder
-from starling.cluster.node.persistence.directory.facts import read_neighbors
+from starling.cluster.node.persistence.directory.facts import aof_under_other_name, read_neighbors
 from starling.cluster.node.persistence.directory.owner_file import OwnerWriter, fingerprint, read_owner
 from starling.cluster.node.runtime.errors import RESOURCE_ERRORS
 from starling.cluster.node.runtime.log import Log
@@ -69,11 +69,23 @@ class FileClaims:
             self._owner = neighbors.owners.get(own)
             return
         if not own:
+            self._refuse_other_name(neighbors)
             self._report_stopped_owner(neighbors)
         if own or self._first in neighbors.folders:
             options.appenddirname = second_folder(options, self._first)
             if (owner := neighbors.owners.get(own)) and owner.cluster_config_file == config_file(options):
                 self._has_twin = options.cluster_enabled or list(owner.snapshots) == [options.dbfilename]
+
+    def _refuse_other_name(self, neighbors: Neighbors) -> None:
+        options = self._options
+        would_use = options.appendonly or options.is_derived("appendonly")
+        if would_use and (found := aof_under_other_name(self._files, options, neighbors.names)):
+            folder, prefix = found
+            raise OSError(
+                errno.EEXIST,
+                f"This server's AOF has another name. To load it, set 'appenddirname {folder}' and "
+                f"'appendfilename {prefix}'. To start without its writes, move {folder}/{prefix}* away.",
+            )
 
     def _report_stopped_owner(self, neighbors: Neighbors) -> None:
         """No file proves whether this is a further server, or an AOF's owner with a new name."""

@@ -6,7 +6,7 @@ from contextlib import suppress
 from zlib import crc32
 
 from starling.cluster.durability.data_files import AOF_FIELD, DataFile, DataFiles, SeenSnapshot
-from starling.cluster.durability.owners import Neighbors, owner_suffix, second_folder
+from starling.cluster.durability.owners import Neighbors, client_port, owner_suffix, second_folder
 from starling.cluster.node.persistence.directory.aof_folder import AofFolder, AofFolderError
 from starling.cluster.node.persistence.directory.owner_file import fingerprint, read_owner
 from starling.cluster.node.runtime.errors import RESOURCE_ERRORS
@@ -65,6 +65,18 @@ def read_neighbors(unread: AofFolder, options: ServerOptions) -> Neighbors:
             unread.read_manifest()
         unowned = read_data_files(unread, options)
     return Neighbors(options, names, owners, folders, missing, _read_file(files, options.dbfilename), unowned)
+
+
+def aof_under_other_name(files: Files, options: ServerOptions, names: list[str]) -> tuple[str, str] | None:
+    """Returns the directory and prefix of an AOF that this server has written on this port, if any."""
+    for name in (each for each in names if each.endswith(".owner")):
+        for folder in (each for each in names if name.startswith(f"{each}.")):
+            prefix = name[len(folder) + 1 : -len(".owner")] or "appendonly.aof"
+            with suppress(OSError):  # It may be no directory, or that of another user's server.
+                owner = files.size_bytes(f"{folder}/{prefix}.manifest") and read_owner(files, name)
+                if owner and owner.is_same(options) and owner.port == client_port(options):
+                    return folder, prefix
+    return None
 
 
 def _read_file(files: Files, name: str) -> DataFile:

@@ -139,3 +139,14 @@ def test_a_power_cut_is_not_taken_for_a_lost_end(policy):
         single.disk.cut_power(random.Random(seed))
         single.start()
         assert single.node.is_loaded
+
+
+@pytest.mark.parametrize("directive", ["appenddirname", "appendfilename"])
+def test_a_new_name_for_the_aof_stops_the_start(directive):
+    single = written()
+    with pytest.raises(
+        StartError, match=r"'appenddirname appendonlydir' and 'appendfilename appendonly\.aof'"
+    ):
+        single.restart(**{directive: "other"})
+    single.restart(appenddirname="appendonlydir", appendfilename="appendonly.aof")
+    assert value(single) == b"1"
