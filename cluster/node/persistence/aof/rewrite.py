@@ -15,7 +15,7 @@ from zlib import crc32
 
 from starling.cluster.node.persistence.aof.install import AofInstaller
 from starling.cluster.node.persistence.aof.writer import OFF, ON, WAITING, AofWriter
-from starling.cluster.node.persistence.directory.facts import describe_aof
+from starling.cluster.node.persistence.directory.file_choice import describe_aof
 from starling.cluster.node.persistence.snapshots.child_progress import AOF
 from starling.cluster.node.persistence.snapshots.rdb import RdbPersistence
 from starling.cluster.node.runtime.errors import RESOURCE_ERRORS, error_text

@@ -21,7 +21,7 @@ from starling.cluster.durability.owners import (
     states_appendonly,
 )
 from starling.cluster.node.persistence.directory.aof_folder import AofFolder
-from starling.cluster.node.persistence.directory.facts import aof_under_other_name, read_neighbors
+from starling.cluster.node.persistence.directory.file_choice import aof_under_other_name, read_neighbors
 from starling.cluster.node.persistence.directory.owner_file import OwnerWriter, fingerprint, read_owner
 from starling.cluster.node.runtime.errors import RESOURCE_ERRORS
 from starling.cluster.node.runtime.log import Log

@@ -13,7 +13,7 @@ from starling.cluster.node.persistence.aof.rewrite import AofRewriter
 from starling.cluster.node.persistence.aof.writer import WAITING, AofWriter
 from starling.cluster.node.persistence.directory.aof_folder import AofFolderError, kept_name
 from starling.cluster.node.persistence.directory.claims import FileClaims
-from starling.cluster.node.persistence.directory.facts import read_data_files
+from starling.cluster.node.persistence.directory.file_choice import read_data_files
 from starling.cluster.node.persistence.directory.file_question import which_file
 from starling.cluster.node.persistence.directory.permissions import make_data_private
 from starling.cluster.node.persistence.loading import LoadError, Loading, Work
