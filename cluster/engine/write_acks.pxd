@@ -47,9 +47,12 @@ cdef class WriteAcks:
     cpdef bint wants_acks(self) except -1
     cpdef bint advance_alone(self) except -1
     cpdef disk_advanced(self)
+    @cython.locals(before=cython.longlong)
     cpdef bint acked(self, Replica replica, long long offset) except -1
-    @cython.locals(safe=cython.longlong, each=Progress)
-    cdef bint _update_offsets(self) except -1
+    @cython.locals(each=Progress)
+    cdef bint _advance_stable(self) except -1
+    @cython.locals(each=Progress)
+    cdef _advance(self, long long safe, list members, bint is_enough)
     cdef _update_slot_ownership(self, long long now_ms)
     cdef bint _was_without_slots(self) except -1
     cdef bint _has_no_successor(self) except -1

@@ -229,17 +229,12 @@ class WriteAcks:
         """Returns whether this primary needs no replica, and if so acknowledges all that it has stored."""
         if self._is_alone:
             self._follow_core()
-        if not self._is_alone or self._replication.awaits_aof():
-            return False
-        self.acknowledged = self.confirmed = max(self.confirmed, self._stored.offset())
-        return True
+        return self._is_alone and self._advance_stable()
 
     def disk_advanced(self) -> None:
         """Sends the replies that have waited for this node's disk last."""
         self._follow_core()
-        if self._stable_set and not self._replication.awaits_aof():
-            self._update_offsets()
-        elif self.is_on and not self.advance_alone():
+        if self.is_on and not self._advance_stable():
             self.update(self._now_ms)
         self.waiting.release()
 
@@ -253,8 +248,9 @@ class WriteAcks:
             return False
         progress = self._progress.acked(node_id, offset)
         self._follow_core()
-        if holds(self._stable_set, progress) and not self._replication.awaits_aof():
-            if self._update_offsets():
+        before = self.acknowledged
+        if holds(self._stable_set, progress) and self._advance_stable():
+            if self.acknowledged > before:
                 self.waiting.release()
             return False
         was_away = node_id in self._progress.stalled
@@ -264,16 +260,22 @@ class WriteAcks:
         (self.tick if was_away else self.update)(self._now_ms)
         return was_away
 
-    def _update_offsets(self) -> bool:
-        """The part of update() that remains while the in-sync set is stable. Returns whether they grew."""
-        safe = self._stored.offset()
+    def _advance_stable(self) -> bool:
+        """Advances without a review of the in-sync set. Returns False if it needs one, by update()."""
+        if not (self._stable_set or self._is_alone) or self._replication.awaits_aof():
+            return False
         for each in self._stable_set:
             each.await_next(self._written, self._now_ms)
-            safe = min(safe, each.offset)
-        if safe <= self.acknowledged:
-            return False
-        self.acknowledged, self.confirmed = safe, max(self.confirmed, safe)
+        self._advance(self._stored.offset(), self._stable_set, True)
         return True
+
+    def _advance(self, safe: int, members: list[Progress], is_enough: bool) -> None:
+        """Moves the position to the minimum of our own copy, which has reached `safe`, and the members."""
+        for each in members:
+            safe = min(safe, each.offset)
+        self.confirmed = max(self.confirmed, safe)
+        if is_enough:
+            self.acknowledged = max(self.acknowledged, safe)
 
     def _tell_epoch(self) -> None:
         """Puts our claim into the stream, if a replica needs it and it is on disk."""
@@ -370,7 +372,7 @@ class WriteAcks:
         self._server.lacks_in_sync_replicas = lacks
         if self.waiting.connections:
             if not self.is_on:  # No ack is counted any more, so these replies would time out.
-                self.acknowledged = self.confirmed = self._replication.offset
+                self._advance(self._replication.offset, [], True)
             self.waiting.release()
 
     def _expire_replies_of_lost_slots(self, now_ms: int) -> None:
@@ -427,11 +429,10 @@ class WriteAcks:
         joining = self._update_progress(members, online, now_ms)
         if agreed is not None:
             others = members.union(proposed, joining) - {core.me.node_id}
-            safe = min((self._progress.of(each).offset for each in others), default=self._replication.offset)
-            safe = min(safe, self._stored.offset())
-            self.confirmed = max(self.confirmed, safe)
-            if self._enough():
-                self.acknowledged, self._is_alone = max(self.acknowledged, safe), not others
+            is_enough = self._enough()
+            self._advance(self._stored.offset(), list(map(self._progress.of, others)), is_enough)
+            if is_enough:
+                self._is_alone = not others
                 if self._must_report_writable and members <= online:
                     self._report_writable()
                 is_settled = (
