@@ -61,6 +61,8 @@ class Faults:
             "syscall-errors": (2, sickness.DURATIONS_MS, partial(self._sicken, sickness.fail_system_calls)),
             "sick-disk": (3, sickness.DURATIONS_MS, partial(self._sicken, sickness.break_disk)),
             "stuck-script": (2, sickness.DURATIONS_MS, partial(sickness.start_stuck_script, state)),
+            "slow-disk": (3, sickness.SLOW_DURATIONS_MS, partial(self._sicken, sickness.slow_down_disk)),
+            "flapping-disk": (3, sickness.SLOW_DURATIONS_MS, partial(self._sicken, sickness.flap_disk)),
         }
         self._of_many: _Table = {
             "zone-loss": (3, _ANY_MS, self._lose_zone),
@@ -69,6 +71,7 @@ class Faults:
             "stale-dns": (1, _ANY_MS, lambda machine, _: network.hide_name(machine)),
             "hanging-resolver": (1, sickness.DURATIONS_MS, lambda _, ms: sickness.hang_resolver(state, ms)),
             "bad-network": (1, _ANY_MS, lambda *_: network.degrade()),
+            "all-slow-disks": (1, sickness.SLOW_DURATIONS_MS, self._slow_down_all),
         }
 
     def start(self, duration_ms: int) -> None:
@@ -220,6 +223,10 @@ class Faults:
         if machine not in self._state.failing and may_crash(self._state, machine):
             fault(self._state, machine, self._random)
             self.supervisor.repair_after(machine, duration_ms)
+
+    def _slow_down_all(self, _: Machine, duration_ms: int) -> None:
+        for machine in self._state.running():
+            self._sicken(sickness.slow_down_disk, machine, duration_ms)
 
     def _terminate_many(self, _: Machine, downtime_ms: int) -> None:
         rng, running = self._random, [it for it in self._state.running() if it not in self._state.failing]

@@ -112,6 +112,12 @@ NOT_PROMISED = {
 For example, one of three primaries loses its disk and a second one fails at the same time. Only one primary
 is left to vote, so no replica can win an election.
 """
+SLOW_DISKS = {
+    "slow-disk": "each fsync of one node takes 0.3 to 0.9 s, for long enough that its shard reacts",
+    "all-slow-disks": "the same on all nodes at once",
+    "flapping-disk": "the fsyncs of one node stall for 1.5 s of every 2 s",
+}
+"""Faults that outlast most others. They are injected only when named in --only."""
 DIRECTORIES = {
     "running-copy": "a fresh or old copy of a directory runs beside its original, and either may restart",
     "rollback": "a node is lost, and a copy of its directory starts at the same or a new address",
@@ -138,6 +144,7 @@ GROUPS = {
     "aimed": tuple(AIMED),
     "outages": tuple(OUTAGES),
     "directories": tuple(DIRECTORIES),
+    "slow-disks": tuple(SLOW_DISKS),
     "firewall": ("reject", "one-way-reject"),
     "key-by-key": tuple(sorted(KEY_BY_KEY)),
     "resharding": _RESHARDING,
@@ -147,7 +154,7 @@ AUTOPILOT_GROUPS = GROUPS | {
     "partition": ("partition", "partition-admin"),
 }
 """In `starling sim autopilot`, these two names include their variants."""
-NAMES = (*GROUPS, *OPERATIONS, *FAULTS, *NOT_PROMISED, *DIRECTORIES)
+NAMES = (*GROUPS, *OPERATIONS, *FAULTS, *NOT_PROMISED, *SLOW_DISKS, *DIRECTORIES)
 DEFAULT = frozenset(GROUPS["all"])
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import random
+from functools import partial
 from typing import get_args
 
 from starling.tools.sim.history.clients import HistoryClient
@@ -13,6 +14,7 @@ from starling.tools.sim.nodes.disk import DiskFault
 
 DURATIONS_MS = (300, 1500, 3000)
 """How long a node is sick among other faults."""
+SLOW_DURATIONS_MS = (3000, 6000, 9000)
 
 
 def break_disk(state: RunState, host: SimHost, rng: random.Random) -> None:
@@ -21,6 +23,23 @@ def break_disk(state: RunState, host: SimHost, rng: random.Random) -> None:
     set_disk_fault(state, host, fault, rng.choice((40, 200, 3000)))
     if fault is None or rng.random() < 0.5:
         _save(state, host)
+
+
+def slow_down_disk(state: RunState, host: SimHost, rng: random.Random) -> None:
+    set_disk_fault(state, host, "slow", rng.choice((300, 500, 900)))
+
+
+def flap_disk(state: RunState, host: SimHost, _: random.Random) -> None:
+    """Stalls a node's fsyncs for 1.5 s of every 2 s, until repair_disk()."""
+
+    def turn(before: DiskFault, after: DiskFault, duration_ms: int) -> None:
+        if host.disk.fault == before and host.disk.slow_ms == 0:
+            host.disk.fault = after
+            state.later(duration_ms, partial(turn, after, before, 2000 - duration_ms))
+
+    state.note("FAULT", f"disk of {host.host} flaps")
+    host.disk.fault, host.disk.slow_ms = "slow", 0
+    turn("slow", "hanging-fsync", 1500)
 
 
 def set_disk_fault(state: RunState, host: SimHost, fault: DiskFault | None, slow_ms: int) -> None:
