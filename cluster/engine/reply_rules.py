@@ -211,6 +211,8 @@ class ReplyRules:
         return self._messages
 
     def end_batch(self) -> None:
+        if self._writes is not None and self._writes.aof_bytes > self._stored.end_bytes:
+            self._acks.await_disk(self._writes.aof_bytes)
         self._writes = None
         self._unsafe.end_batch(self._acks.confirmed)
         if (need := self._messages) is not None:

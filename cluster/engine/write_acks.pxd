@@ -1,6 +1,7 @@
 cimport cython
 
 from starling.cluster.core.data.count cimport Count
+from starling.cluster.engine.copy_waits cimport Wait
 from starling.cluster.engine.replica_progress cimport Progress, ReplicaProgress
 from starling.cluster.engine.requirement cimport Requirement
 from starling.cluster.engine.unsafe_writes cimport UnsafeWrites
@@ -18,6 +19,9 @@ cdef class WriteAcks:
     cdef public bint is_on
     cdef public long long acknowledged, confirmed
     cdef readonly WaitingReplies waiting
+    cdef readonly object copies
+    cdef Wait _disk_wait
+    cdef dict _replica_waits
     cdef UnsafeWrites _unsafe
     cdef StoredWrites _stored
     cdef Server _server
@@ -29,7 +33,7 @@ cdef class WriteAcks:
     cdef list _stable_set
     cdef Count _inputs
     cdef long long _core_inputs
-    cdef object _core, _epoch, _held_read
+    cdef object _core, _read_ms, _epoch, _held_read
     cdef dict __dict__
 
     cdef _follow_core(self)
@@ -44,10 +48,12 @@ cdef class WriteAcks:
     cpdef bint is_met(self, Requirement need) except -1
     cpdef long long await_all_changes(self) except *
     cpdef long long read_lease_ends_ms(self) except *
+    @cython.locals(wait=Wait, now_ms=cython.longlong)
     cpdef bint wants_acks(self) except -1
+    cpdef await_disk(self, long long aof_bytes)
     cpdef bint advance_alone(self) except -1
     cpdef disk_advanced(self)
-    @cython.locals(before=cython.longlong)
+    @cython.locals(before=cython.longlong, wait=Wait)
     cpdef bint acked(self, Replica replica, long long offset) except -1
     @cython.locals(each=Progress)
     cdef bint _advance_stable(self) except -1

@@ -12,7 +12,7 @@ when replies may be sent:
   they are, and only while this primary holds a read lease: a time-limited promise that no other node
   acknowledges newer writes.
 - A replica joins the set once it has every write that was ever answered. A replica that is too slow to
-  acknowledge is removed if enough replicas remain.
+  acknowledge is removed if enough replicas remain, and so is one that is slow or flaps (slow_copies.py).
 - Otherwise it stays, because no write can be acknowledged without it, and it must remain electable in case
   this primary dies. Once it has *stalled*, writes are rejected. Reads continue, except those of the keys that
   it may lack. It is removed for such a read only if it is gone anyway.
@@ -40,13 +40,18 @@ it. All its connected replicas count as in sync.
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from starling.cluster.core.admin_commands import ProposeInSync
 from starling.cluster.core.data.count import Count
 from starling.cluster.core.effects import ClusterEvent
+from starling.cluster.engine.copy_waits import Wait
 from starling.cluster.engine.in_sync_choice import InSyncChoice
 from starling.cluster.engine.replica_progress import Progress, ReplicaProgress
 from starling.cluster.engine.requirement import Requirement
+from starling.cluster.engine.slow_copies import SlowCopies
 from starling.cluster.engine.unsafe_writes import UnsafeWrites
+from starling.cluster.engine.wait_reports import DISK, WaitReports
 from starling.cluster.engine.waiting_replies import WaitingReplies
 from starling.cluster.replication.primary import Replica
 from starling.cluster.server.server import Server
@@ -79,7 +84,8 @@ class WriteAcks:
     are on the monotonic clock.
     """
 
-    def __init__(self, server: Server, unsafe: UnsafeWrites) -> None:
+    def __init__(self, server: Server, unsafe: UnsafeWrites, read_ms: Callable[[], int]) -> None:
+        self._read_ms = read_ms
         self._server, self._unsafe, self._stored = server, unsafe, server.stored
         self._replication = server.replication
         self._core = server.core
@@ -108,6 +114,9 @@ class WriteAcks:
         """The last time at which this node was seen to own slots, or -1."""
         self._script_had_slots = False
         self.waiting = WaitingReplies()
+        self.copies = SlowCopies(WaitReports(server))
+        self._disk_wait = self.copies.waits[DISK]
+        self._replica_waits: dict[str, Wait] = {}
         self._now_ms = self._request_ms = 0
         self._stable_set: list[Progress] = []
         """The in-sync set, while it is large enough and no ack of a member can change it."""
@@ -222,8 +231,16 @@ class WriteAcks:
             or self._getack_offset >= self._written
         ):
             return False
-        self._getack_offset = self._written
+        self._getack_offset, now_ms = self._written, self._read_ms()
+        for node_id, wait in self._replica_waits.items():
+            if self._progress.of(node_id).offset < self._written:
+                wait.begin(self._written, now_ms)
         return True
+
+    def await_disk(self, aof_bytes: int) -> None:
+        """Times a batch whose replies wait until the AOF is stored up to this position."""
+        if self._disk_wait.awaited < 0:
+            self._disk_wait.begin(aof_bytes, self._read_ms())
 
     def advance_alone(self) -> bool:
         """Returns whether this primary needs no replica, and if so acknowledges all that it has stored."""
@@ -233,6 +250,8 @@ class WriteAcks:
 
     def disk_advanced(self) -> None:
         """Sends the replies that have waited for this node's disk last."""
+        if self._disk_wait.is_over(self._stored.end_bytes):
+            self._disk_wait.end(self._read_ms())
         self._follow_core()
         if self.is_on and not self._advance_stable():
             self.update(self._now_ms)
@@ -246,7 +265,9 @@ class WriteAcks:
         if not replica.knows_epoch(self._epoch) or offset < replica.told_offset:
             self._tell_epoch()
             return False
-        progress = self._progress.acked(node_id, offset)
+        progress, wait = self._progress.acked(node_id, offset), self._replica_waits.get(node_id)
+        if wait is not None and wait.is_over(offset):
+            wait.end(self._read_ms())
         self._follow_core()
         before = self.acknowledged
         if holds(self._stable_set, progress) and self._advance_stable():
@@ -266,7 +287,7 @@ class WriteAcks:
             return False
         for each in self._stable_set:
             each.await_next(self._written, self._now_ms)
-        self._advance(self._stored.offset(), self._stable_set, True)
+        self._advance(self._stored.offset(), self._stable_set, is_enough=True)
         return True
 
     def _advance(self, safe: int, members: list[Progress], is_enough: bool) -> None:
@@ -346,6 +367,7 @@ class WriteAcks:
             self._start_over(now_ms)
             if self.is_on and self._server.primary_side.replicas and not self._replication.offset_frozen:
                 self._replication.ask_for_acks()  # A read could time out before the periodic ack.
+        self._judge_copies(now_ms)
         if core is None:
             return
         self._update_slot_ownership(now_ms)
@@ -372,8 +394,19 @@ class WriteAcks:
         self._server.lacks_in_sync_replicas = lacks
         if self.waiting.connections:
             if not self.is_on:  # No ack is counted any more, so these replies would time out.
-                self._advance(self._replication.offset, [], True)
+                self._advance(self._replication.offset, [], is_enough=True)
             self.waiting.release()
+
+    def _judge_copies(self, now_ms: int) -> None:
+        if self._replication.aof_failed or not self._stored.is_awaited():
+            self._disk_wait.awaited, self._disk_wait.recent_ms = -1, 0
+        core, online, required = self._core, set(), 0
+        if core is not None and self.is_on and self._replication.primary is None:
+            online = {*filter(self._progress.has_acked, self._online())}
+            required = core.settings.required_replicas
+        members = online & self._awaited() if online else online
+        self.copies.tick(now_ms, self._timeout_ms, online, members, required)
+        self._replica_waits = {each: self.copies.waits[each] for each in sorted(online)}
 
     def _expire_replies_of_lost_slots(self, now_ms: int) -> None:
         """The replies from the time when this node owned slots must not pass as those of an empty node."""
@@ -401,6 +434,7 @@ class WriteAcks:
     def _start_over(self, now_ms: int) -> None:
         self._progress, self._held_read = ReplicaProgress(), (0, 0)
         self._unsafe.add_all()
+        self.copies.forget()
         self._stable_set, self._is_alone = [], False
         self._written = self._client_offset = self._start_offset = self._replication.data_offset
         self._getack_offset = 0
@@ -454,7 +488,15 @@ class WriteAcks:
         assert core is not None
         stalled_ms = max(self._patience_ms, core.settings.node_timeout_ms)
         late_ms = self._timeout_ms if core.settings.acks_alone else self._timeout_ms // 4
+        # Removing a replica helps nobody while our own disk is as slow. A write can wait for two fsyncs.
+        late_ms = min(late_ms + 2 * self._disk_wait.longest_ms(now_ms), self._patience_ms * 3 // 4)
         progress.update(members | online, self._written, now_ms, late_ms, stalled_ms)
+        self.copies.note_late(progress.late, members, now_ms)
+        # A hand-over needs a successor in the set, however often that has stalled.
+        needs_successor = bool(self._server.pauses) or self._server.health.is_sick
+        required = max(core.settings.required_replicas, int(needs_successor))
+        working = (members & online) - progress.late - progress.leaving - {core.autopilot.leaving_replica}
+        progress.late.update(self.copies.left_out(working, required, self._timeout_ms))
         if not core.settings.acks_alone:
             return set()
         progress.keep_only(online | self._awaited())

@@ -115,7 +115,7 @@ class ServerNode:
             world, self.log, server, own, process.sources, claims.may_write_snapshot
         )
         self.config_saver = ConfigSaver(world.files, server, self.stored_changes, process.sources, acl_text)
-        self.write_acks = WriteAcks(server, self.engine.executor.unsafe)
+        self.write_acks = WriteAcks(server, self.engine.executor.unsafe, world.now_ms)
         self.reply_rules = rules = ReplyRules(server, self.engine.executor, self.write_acks)
         self.persistence = Persistence(world, self.log, server, self.engine, claims, self)
         self.transfers = Transfers(self)
@@ -137,8 +137,8 @@ class ServerNode:
         self.defrag = ActiveDefrag(world, self.log, server, self.engine.when_idle)
         self.stuck_scripts = StuckScripts(self.log, server, self.engine)
         self.cluster = ClusterParts(self, stored, hooks.settled_inputs) if stored else None
-        driver = self.cluster.driver if self.cluster else None
-        self.health = HealthCheck(world, self.log, server, self.persistence, self.stuck_scripts, driver)
+        driver, slow = self.cluster.driver if self.cluster else None, self.write_acks.copies
+        self.health = HealthCheck(world, self.log, server, self.persistence, self.stuck_scripts, driver, slow)
         self.info = self._build_info(process)
         self._apply_stored_state(acl_text)
 

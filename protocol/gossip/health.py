@@ -20,6 +20,8 @@ class NodeHealth(IntEnum):
     CONFIG_UNSAVED = 4
     DISK_STALLED = 5
     SCRIPT_STUCK = 6
+    DISK_SLOW = 7
+    """The node is a primary whose writes would be far quicker after a hand-over."""
     UNKNOWN = 255
     """A cause that only a later release knows."""
 

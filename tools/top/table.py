@@ -80,6 +80,9 @@ _INDEXES = Column(
     lambda row: short(row.indexes.memory_bytes, 1024) if row.indexes else "",
     lambda row: -row.indexes.memory_bytes if row.indexes else 1,
 )
+_WAIT = Column("wait ms", lambda row: short(row.wait_ms), _descending("wait_ms"))
+_WAIT_MIN_MS = 100
+"""The column appears only for a wait that no healthy disk causes."""
 
 
 _SHORT_NODE = COLUMNS[0]._replace(text=_short_name)
@@ -90,6 +93,7 @@ _SHORT_ROLE = COLUMNS[2]._replace(text=lambda row: re.sub(r" of [^,]+", "", _rol
 def layouts(rows: list[NodeRow]) -> Iterator[tuple[Column, ...]]:
     """Yields ever narrower sets of columns, all with the lag. Indexes and zone need a node that has one."""
     columns = (*COLUMNS, _INDEXES) if any(row.indexes for row in rows) else COLUMNS
+    columns = (*columns, _WAIT) if any((row.wait_ms or 0) >= _WAIT_MIN_MS for row in rows) else columns
     columns = (*columns, ZONE) if any(row.zone for row in rows) else columns
     yield columns
     are_distinct = len({*map(_short_name, rows)}) == len({row.name for row in rows})

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Protocol
 
+from starling.cluster.engine.slow_copies import SlowCopies
 from starling.cluster.node.lifecycle.stuck_scripts import StuckScripts
 from starling.cluster.node.persistence.parts import Persistence
 from starling.cluster.node.runtime.log import Log
@@ -45,6 +46,7 @@ class HealthCheck:
     persistence: Persistence
     stuck_scripts: StuckScripts
     driver: Driver | None
+    copies: SlowCopies
     _stalled_checks = 0
 
     def tick(self) -> None:
@@ -82,6 +84,8 @@ class HealthCheck:
             return NodeHealth.CONFIG_UNSAVED, f"the cluster config file cannot be written ({error})"
         if self._stalled_checks >= STALL_CHECKS and (stall := self._stall()):
             return NodeHealth.DISK_STALLED, stall
+        if self.copies.should_hand_over:
+            return NodeHealth.DISK_SLOW, "its disk is far slower than those of its replicas"
         return NodeHealth.OK, ""
 
     def _stall(self) -> str:

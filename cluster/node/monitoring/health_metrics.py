@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping
 from starling.cluster.core.failover.elections.obstacles import Obstacle
 from starling.cluster.node.monitoring.autopilot_metrics import Values
 from starling.cluster.node.monitoring.readiness import why_not_ready
+from starling.cluster.node.monitoring.write_waits import wait_totals
 from starling.cluster.server.server import Server
 
 
@@ -23,6 +24,7 @@ def health_metrics(server: Server, fields: Mapping[str, object]) -> Iterator[tup
             for cause, holds in _refusals(server, fields).items()
         ],
     )
+    yield "starling_write_wait_seconds_total", "Time that writes waited for this copy", wait_totals(fields)
     if "archive_status" in fields:
         # Infinity fires the alert if no node has a report, and hides no other node's lag from min().
         lag_s = float(str(fields.get("archive_lag_ms", "inf"))) / 1000

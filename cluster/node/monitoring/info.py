@@ -10,6 +10,7 @@ from starling.cluster.node.lifecycle.shutdown import Shutdown
 from starling.cluster.node.migration.keys.migrate import Transfers
 from starling.cluster.node.monitoring.readiness import why_not_ready
 from starling.cluster.node.monitoring.succession import succession_fields
+from starling.cluster.node.monitoring.write_waits import wait_fields
 from starling.cluster.node.persistence.parts import Persistence
 from starling.cluster.node.replication.replicas import ReplicaLinks
 from starling.cluster.node.runtime.cron import Cron
@@ -113,4 +114,5 @@ class NodeInfo:
             "migrate_cached_sockets": self.transfers.cached_count,
             "client_query_buffer_limit_disconnections": self.clients.closed_for_input,
             "client_output_buffer_limit_disconnections": self.clients.closed_for_output,
+            **wait_fields(self.clients.write_acks.copies, self.world.now_ms()),
         }

@@ -15,6 +15,7 @@ from starling.tools.lib.health import (
     releases,
     settings,
     slots,
+    slow_disks,
     standalone,
     writes,
 )
@@ -37,6 +38,7 @@ _RULES = (
     nodes.find,
     links.find,
     writes.find,
+    slow_disks.find,
     copies.find,
     caches.find,
     slots.find,

@@ -6,6 +6,7 @@ import re
 from typing import NamedTuple
 
 from starling.tools.lib.client.connection import Address, key_count, show
+from starling.tools.lib.health.slow_disks import OWN_DISK, write_waits_ms
 from starling.tools.lib.live.monitor import ClusterMonitor
 from starling.tools.lib.nodes.index_usage import IndexUsage, index_usage
 from starling.tools.lib.nodes.topology import Member
@@ -29,6 +30,8 @@ class NodeRow(NamedTuple):
     lag_bytes: int | None
     zone: str = ""
     indexes: IndexUsage | None = None
+    wait_ms: int | None = None
+    """How long the shard's writes have lately waited for this node's copy."""
     is_spare: bool = False
     is_drained: bool = False
     is_coordinator: bool = False
@@ -70,6 +73,7 @@ def _row(monitor: ClusterMonitor, member: Member, primary: Member | None) -> Nod
         source = monitor.of(primary)
         if source.fields.get("master_replid") == node.fields.get("master_replid"):
             lag_bytes = max(0, source.number("master_repl_offset") - node.number("slave_repl_offset"))
+    waits_ms = write_waits_ms(monitor.of(primary or member).fields) if answers else {}
     return NodeRow(
         id=member.id,
         node=monitor.announced(member),
@@ -82,4 +86,5 @@ def _row(monitor: ClusterMonitor, member: Member, primary: Member | None) -> Nod
         lag_bytes=lag_bytes,
         zone=node.fields.get("availability_zone", ""),
         indexes=index_usage(node.fields) if answers else None,
+        wait_ms=waits_ms.get(member.id if primary else OWN_DISK),
     )
