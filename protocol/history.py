@@ -18,6 +18,8 @@ from starling.protocol.position import Ancestors, Position, parse_position
 
 OFFER_CAPABILITY: Final = b"history:"
 """Starts the `REPLCONF capa` argument with an Offer. Other servers ignore it."""
+KEPT_CAPABILITY: Final = b"keeps:"
+"""Starts the `REPLCONF capa` argument with KeptData."""
 TOKEN_FIELD: Final = b"repl-token"
 FIRST_TOKEN: Final = b"0"
 """The token before any change outside the stream. It is assumed for a peer that has no tokens."""
@@ -50,6 +52,23 @@ class Offer(NamedTuple):
 def parse_offer(text: bytes) -> Offer | None:
     match = _OFFER.fullmatch(text.removeprefix(OFFER_CAPABILITY))
     return Offer(parse_position(match[4]), int(match[1]), match[2], match[3] == b"1") if match else None
+
+
+class KeptData(NamedTuple):
+    """The data that a standalone replica asks its primary not to overwrite with an unrelated history."""
+
+    position: Position
+    is_held: bool
+    """A primary has refused to overwrite it before."""
+
+    def encode(self) -> bytes:
+        return KEPT_CAPABILITY + b"%d/%b" % (self.is_held, self.position.encode())
+
+
+def parse_kept(text: bytes) -> KeptData | None:
+    flag, _, encoded = text.removeprefix(KEPT_CAPABILITY).partition(b"/")
+    position = parse_position(encoded)
+    return KeptData(position, flag == b"1") if position.id else None
 
 
 def up_to(ancestors: Ancestors, offset: int) -> Ancestors:

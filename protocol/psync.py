@@ -40,6 +40,8 @@ RDB_CHANNEL_CAPABILITY = b"rdb-channel-repl"
 RDB_CHANNEL_SYNC = b"+RDBCHANNELSYNC "
 COMPARING_DATA = b"NOMASTERLINK Can't SYNC: I have restarted, and a replica may have newer data"
 """The error reply to PSYNC from a restarted primary that is still checking if a replica has newer data."""
+STARTED_EMPTY = b"NOMASTERLINK Can't SYNC: I have started without data, and would erase your keys"
+"""The error reply to PSYNC from a standalone primary that has never had the replica's data."""
 
 
 class PsyncError(Exception):

@@ -280,6 +280,7 @@ class ServerNode:
         elif self.options.replicaof is not None:
             self.replication.data.loaded(self.persistence.data_set.file_state)
             self.replicate_from(self.options.replicaof)
+        self.replicas.kept_data.data_loaded()
         self.log("notice", "Ready to accept connections")
         if self.options.unixsocket:
             self.log("notice", f"The server is now ready to accept connections at {self.options.unixsocket}")

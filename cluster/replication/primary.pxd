@@ -22,5 +22,6 @@ cdef class Replica:
     cdef public bint is_leaving
     cdef public long long features
     cdef public str archive_id
+    cdef public object kept
 
     cpdef bint knows_epoch(self, object epoch) except -1

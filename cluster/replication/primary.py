@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from starling.protocol.history import Offer
+from starling.protocol.history import KeptData, Offer
 from starling.protocol.position import DataReport
 from starling.protocol.rdb import versions
 
@@ -46,6 +46,7 @@ class Replica:
     - `is_leaving` is true once it has announced its shutdown.
     - `features` has the bits of its REPLCONF capa features, which only Starling nodes send.
     - `archive_id` is set if this is the connection of `starling archive`.
+    - `kept` is the data that it asks us not to overwrite, unless we have had it too.
     """
 
     session_id: int
@@ -77,6 +78,7 @@ class Replica:
     is_leaving: bool = False
     features: int = 0
     archive_id: str = ""
+    kept: KeptData | None = None
 
     @property
     def name(self) -> tuple[str, int]:

@@ -33,6 +33,7 @@ from starling.protocol.psync import (
     RDB_CHANNEL_SYNC,
     SHARDING_COUNTS,
     SKIPS_PUBLISH_CAPABILITY,
+    STARTED_EMPTY,
     CommandStream,
     Continue,
     FullResync,
@@ -162,6 +163,10 @@ _PAYLOAD, _LOADING, _STREAM, _CLOSED = "payload", "loading", "stream", "closed"
 _SEND_PRIMARY_ID = "REPLCONF cluster-primary-id"
 _JOIN, _MEMBER_LOGIN = "REPLCONF rdb-channel", "AUTH as a member"
 _NO_PASSWORD = b"without any password configured"
+_HELD = (
+    "MASTER has started without its data, so this replica keeps its keys and does not sync. To serve them, "
+    "run REPLICAOF NO ONE here. To erase them and sync, repeat REPLICAOF with the address of MASTER."
+)
 _VALKEY_VERSION = b"9.0.0"
 _LINES = (_PING, _REPLIES, _ANSWER, _HEADER)
 _ACK_DUE = AckDue()
@@ -180,6 +185,9 @@ class Caller(Protocol):
 
     def describe_data(self) -> bytes:
         """Returns a DataReport, from which a restarted primary finds out whose data is newer."""
+
+    def kept_data(self) -> bytes:
+        """Returns the KeptData that the primary must not overwrite, or b""."""
 
     def stored_offset(self) -> int:
         """Returns the offset that an ack may report, which `appendfsync always` limits to the disk's."""
@@ -440,6 +448,8 @@ class PrimaryLink:
             capabilities.append(SKIPS_PUBLISH_CAPABILITY)
         if self._replication.backlog is not None:
             capabilities.append(self._replication.offer().encode())
+        if kept := self._caller.kept_data():
+            capabilities.append(kept)
         args = (arg for each in capabilities for arg in (b"capa", each))
         # Valkey sends field TTLs only to a replica that names a version which has them. Other servers apply
         # the capabilities and then reject the last option.
@@ -507,6 +517,9 @@ class PrimaryLink:
             self._link.avoids_rdb_channel = True  # until that channel gets its answer
             self._effects.append(OpenRdbChannel())
             return
+        if line[1:] == STARTED_EMPTY and self._replica_side.keeps_data:
+            self._replica_side.is_held = True
+            raise PsyncError(_HELD)
         answer = parse_psync_reply(line)
         if isinstance(answer, TryLater):
             raise PsyncError(
@@ -581,6 +594,7 @@ class PrimaryLink:
         self._link.error, self._link.failed_syncs = "", 0
         self._link.state = states.CONNECTED
         self._link.was_up = True
+        self._replica_side.keeps_data, self._replica_side.is_held = True, False
         self._link.retry_delay_ms = 0
         self._link.sync_error = ""
 

@@ -77,6 +77,10 @@ class ReplicaSide:
         self.sharding_counts = b""  # The primary's last REPLCONF argument with SHARDING_COUNTS.
         self.awaited_marker = b""
         """The start of the REPLCONF argument that a data check awaits in the primary's stream, or b""."""
+        self.keeps_data = self.is_held = False
+        """Whether our data came from the present primary, and whether that has since returned without it
+        (cluster/node/replication/kept_data.py).
+        """
 
     @property
     def link_state(self) -> str:
@@ -113,7 +117,12 @@ class ReplicaSide:
         self._replication.change_primary(host, port, now_ms)
         self.link = LinkStatus(CONNECT, down_since_ms=now_ms, fresh_ms=fresh_ms, was_up=self.link.was_up)
 
+    def release_data(self) -> None:
+        """Lets the next sync replace our data, because an operator has chosen the primary."""
+        self.keeps_data = self.is_held = False
+
     def promote(self) -> None:
+        self.release_data()
         self._replication.take_over()
         self.link = LinkStatus()
 
@@ -155,6 +164,8 @@ class ReplicaSide:
             fields["master_link_down_since_seconds"] = down_s
         if link.error and not self.link_up:
             fields["master_link_error"] = " ".join(link.error.split())[:LINK_ERROR_CHARS_MAX]
+        if self.is_held:
+            fields["master_sync_held"] = 1
         if link.sync_error:
             fields["master_sync_error"] = link.sync_error
             fields["master_sync_retry_seconds"] = link.retry_delay_ms // 1000

@@ -46,8 +46,9 @@ def replicaof(ctx: Context, host: bytes, port_text: bytes) -> Reply:
         return OK
     port = integer_between(port_text, 0, PORT_MAX, "ERR Invalid master port")
     primary = (host.decode("utf-8", "surrogateescape"), port)
-    if server.replication.primary == primary:
+    if server.replication.primary == primary and not server.replica_side.is_held:
         return Status(b"OK Already connected to specified master")
+    server.replica_side.release_data()
     server.host.replicate_from(primary)
     server.host.log("notice", f"REPLICAOF {primary[0]}:{port} enabled (user request from '{_client(ctx)}')")
     return OK

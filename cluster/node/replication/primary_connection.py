@@ -76,6 +76,7 @@ class PrimaryConnection:
         connect_again: Callable[[bool], None],
         drop_replicas: Callable[[], None],
         marker_reached: Callable[[bytes], None],
+        kept_data: Callable[[], bytes],
     ) -> None:
         """Starts connecting to the primary. `is_resumed` is True for an immediate reconnect after losing a
         connection that was in sync. The `connect_again` callback takes that flag and opens the next
@@ -88,7 +89,7 @@ class PrimaryConnection:
         self._before_reply, self._after_requests = host.before_reply, host.after_requests
         self._connect_again = connect_again
         self._drop_replicas, self._marker_reached = drop_replicas, marker_reached
-        self._primary = primary
+        self._primary, self._kept_data = primary, kept_data
         self._link: Link | None = None
         self._rdb_channel: RdbChannel | None = None
         self._buffer: StreamBuffer | None = None
@@ -264,6 +265,9 @@ class PrimaryConnection:
 
     def describe_data(self) -> bytes:
         return describe_data(self._server).encode()
+
+    def kept_data(self) -> bytes:
+        return self._kept_data()
 
     def stream_rewound(self) -> None:
         self._host.persistence.aof.stream_rewound()

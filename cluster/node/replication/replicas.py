@@ -16,6 +16,7 @@ from starling.cluster.node.replication.archive_points import answer_point, has_d
 from starling.cluster.node.replication.channel import ReplicaChannel
 from starling.cluster.node.replication.data_check import DataCheck
 from starling.cluster.node.replication.host import ReplicaHost
+from starling.cluster.node.replication.kept_data import KeptDataGuard
 from starling.cluster.node.replication.link_warnings import LinkWarnings
 from starling.cluster.node.replication.primary_connection import PrimaryConnection
 from starling.cluster.node.replication.sharding_counts import ShardingCounts
@@ -36,7 +37,7 @@ from starling.cluster.store.values.integers import parse_integer
 from starling.protocol import archiving, data_check
 from starling.protocol.data_state import DataState
 from starling.protocol.gossip.health import NodeHealth
-from starling.protocol.history import OFFER_CAPABILITY, parse_offer
+from starling.protocol.history import KEPT_CAPABILITY, OFFER_CAPABILITY, parse_kept, parse_offer
 from starling.protocol.position import parse_report
 from starling.protocol.psync import (
     FEATURES_CAPABILITY,
@@ -83,6 +84,7 @@ class ReplicaLinks:
         self._kept_alive_ms = 0
         self._is_poll_scheduled = False
         self._primary_connection: PrimaryConnection | None = None
+        self.kept_data = KeptDataGuard(host)
         self._data_check = DataCheck(host, self._reconnect)
         self._sharding_counts = ShardingCounts(host.server)
         self._link_warnings = LinkWarnings(host.server, partial(host.log, "warning"))
@@ -132,6 +134,7 @@ class ReplicaLinks:
             connect_again=lambda is_resumed: self.connect(primary, is_resumed=is_resumed),
             drop_replicas=self.drop_replicas,
             marker_reached=self._data_check.marker_reached,
+            kept_data=self.kept_data.request,
         )
 
     def identity_changed(self) -> None:
@@ -212,6 +215,7 @@ class ReplicaLinks:
         now_ms = self._host.world.now_ms()
         if self._primary_connection is not None:
             self._primary_connection.tick()
+        self.kept_data.update_file()
         if self._is_held_back:
             self._feed_all(b"")  # The disk may count as stalled by now.
         self._sync_sender.tick()
@@ -527,6 +531,8 @@ class ReplicaLinks:
         if replica.rdb_parts != RDB_PARTS and not replica.supports_eof:
             return b"ERR Filtered replica requires EOF capability"
         host = self._host
+        if host.server.core is None and not replica.node_id:
+            return self.kept_data.refusal(replica)
         return wrong_primary(host.server.core, replica) or older_data(host, replica, history)
 
     def _take_role(self, session: Session, history: bytes) -> bytes:
@@ -688,6 +694,8 @@ def _add_capability(replica: Replica, name: bytes) -> None:
     replica.supports_rdb_channel |= name == RDB_CHANNEL_CAPABILITY
     if name.startswith(OFFER_CAPABILITY):
         replica.offer = parse_offer(name)
+    elif name.startswith(KEPT_CAPABILITY):
+        replica.kept = parse_kept(name)
     elif name == FIELD_EXPIRY_CAPABILITY:
         replica.rdb_version = versions.STARLING
     elif name.startswith(FEATURES_CAPABILITY):

@@ -53,7 +53,12 @@ class Link:
 
     def open(self, now_ms: int) -> None:
         primary_side = PrimarySide(self.replication, self.options)
-        caller = Mock(member_login=list, describe_data=bytes, stored_offset=lambda: self.replication.offset)
+        caller = Mock(
+            member_login=list,
+            describe_data=bytes,
+            kept_data=bytes,
+            stored_offset=lambda: self.replication.offset,
+        )
         self.machine = PrimaryLink(self.replication, primary_side, self.side, self.options, caller, now_ms)
 
     def take(self) -> list[Effect]:

@@ -69,3 +69,12 @@ def test_reading_a_node_adds_nothing_to_its_error_statistics(tmp_path):
     finally:
         processes.stop([node_dir])
         process.wait()
+
+
+def test_a_replica_that_keeps_its_keys_names_the_choice():
+    fields = {"role": "slave", "master_host": "primary", "master_port": "2", "master_sync_held": "1"}
+    (finding,) = diagnose(report_of(fields))
+    _, promote, erase = finding.remedies
+    assert promote.command.endswith("REPLICAOF NO ONE")
+    assert erase.command.endswith("REPLICAOF primary 2")
+    assert erase.may_lose == "all keys of this replica"
