@@ -51,7 +51,8 @@ _UNSAVED = "cannot write nodes.conf"
 _UNRECEIVED = "the writes that are newer than its data"
 _LOSSES = {
     "no-data": "the writes that are newer than its data, even acknowledged ones",
-    "not-in-sync": "the writes since it fell out of sync, even acknowledged ones",
+    "not-in-sync": "nothing if no client wrote after it stopped or fell out of sync, and otherwise those "
+    "writes, even acknowledged ones",
     "missed-writes": "the writes since it last synced",
     "data-too-old": "the writes since it lost its primary",
     "apply-error": "the writes that it failed to apply or had not received",

@@ -76,6 +76,7 @@ def test_a_shard_waits_for_its_only_copy_until_a_takeover(starling):
     assert at(shard.primary) in start["action"]
     assert "--takeover" in takeover["command"]
     assert "even acknowledged ones" in takeover["may_lose"]
+    assert takeover["may_lose"].startswith("nothing if no client wrote")
 
 
 def test_a_copy_that_returns_empty_is_reported_as_a_loss(starling):
