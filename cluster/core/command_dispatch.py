@@ -66,6 +66,7 @@ class CommandDispatch:
             case reports.WritesSaved():
                 missed_writes.notify_replicas(self._outbox, self._members, command)
             case reports.ReplicaReported():
+                self._to.in_sync.replica_reported(command)
                 self._to.restart.replica_reported(command)
             case admin.FailoverCommand(mode="TAKEOVER"):
                 self._take_over()

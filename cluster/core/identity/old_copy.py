@@ -67,13 +67,17 @@ class OldCopy:
         """Returns whether a member's answer shows that our files are old. A node saves these facts before it
         announces them, so current files cannot lack one that a member knows.
         """
-        member, claim, record, proven = status.member, status.claim, status.record, self._proven
+        member, claim, record = status.member, status.claim, status.record
         if member is None or claim is None:
             return False
         if self.knows_later_run(status) or (claim.slots and claim.config_epoch > self._epochs.current):
             return True
         if record is not None and record.primary_id == member.node_id and self._is_news(record):
             return record.config_epoch >= self._me.config_epoch
+        return self._knows_later_writes(status)
+
+    def _knows_later_writes(self, status: IdStatus) -> bool:
+        proven = self._proven
         # A higher offset under one of our earlier replication ids proves nothing, because a failover may have
         # discarded those writes.
         return bool(
@@ -108,6 +112,10 @@ class OldCopy:
             # The voters refuse a record whose version is lower than that of the last one.
             if each.record and each.record.primary_id in self._members.peers and self._is_news(each.record):
                 self._records.store(each.record)
+        # Unless a member has seen how far our files had got, the later state may include writes.
+        seen = [each for each in answers if each.saved_id]
+        if not seen or any(map(self._knows_later_writes, seen)):
+            self._local_copy.note_short_files()
         if not self._has_taken_over:
             self.doubt_data()
             return

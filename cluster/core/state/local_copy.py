@@ -56,6 +56,8 @@ class LocalCopy:
         """This primary has restarted, and a replica may have newer data (failover/handover/restart.py)."""
         self.lost_writes_ms: int | None = None
         """When this node last found that its shard had lost every in-sync copy."""
+        self.is_short = False
+        """This primary has restarted with less than it had stored, and no in-sync replica makes up for it."""
 
     def restore(self, saved: SavedData | None, last_in_sync: tuple[str, ...], served_id: str) -> None:
         self.saved_data, self.last_in_sync, self.served_id = saved, last_in_sync, served_id
@@ -133,6 +135,8 @@ class LocalCopy:
         """Records the state of the data loaded at startup. On a primary, the state changes only if the data
         has to be compared with that of replicas.
         """
+        if self.saved_data is not None and self.saved_data.is_complete and state is not DataState.PROVEN:
+            self.note_short_files()
         self.data_saved(verified)
         if self._me.is_replica:
             self.data.loaded(state)
@@ -147,11 +151,19 @@ class LocalCopy:
         if is_cut_off and source.node_id == self._me.primary_id and offset > self.offset:
             self.has_missed_writes = True
 
+    def note_short_files(self) -> None:
+        """Without write acks, any failover may lose writes, so a loss is no news."""
+        self.is_short = bool(self._env.settings.write_acks and self._me.claims) and not self._me.is_replica
+
+    def note_complete_replica(self) -> None:
+        """Once we serve, a replica may have its data from us, and proves nothing."""
+        self.is_short &= not self.is_comparing_data
+
     def note_lost_writes(self, successor_id: str) -> None:
-        self.lost_writes_ms = self._env.now_ms
+        self.lost_writes_ms, self.is_short = self._env.now_ms, False
         text = (
-            "Acknowledged writes may be lost: the only in-sync copy has lost its data, and "
-            f"{successor_id} takes over with the newest that is left."
+            "Acknowledged writes may be lost: every in-sync copy has lost data, and "
+            f"{successor_id} goes on with the newest that is left."
         )
         self._outbox.emit(ClusterEvent("warning", text, "writes-lost", successor_id))
 
@@ -169,13 +181,14 @@ class LocalCopy:
                 self.doubt_data()
             self.data.apply(DataEvent.FALL_BEHIND)
             self.linked_to, self._owed_offset = "", 0
-        self.served_id = ""
+        self.served_id, self.is_short = "", False
 
     def promoted(self) -> None:
         self.data_source = self._loaded_ms = None
 
     def leave_shard(self) -> None:
         self.data.apply(DataEvent.CHANGE_SHARD)
+        self.is_short = False
         self.disown_files()
 
     def doubt_data(self) -> None:

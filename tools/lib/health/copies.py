@@ -19,9 +19,9 @@ ONE_COPY = Kind(
 WRITES_LOST = Kind(
     "writes-lost",
     Severity.WARNING,
-    "In the last 24 hours, a shard's only in-sync copy returned without its data, and a replica that may "
-    "lack acknowledged writes took over",
-    "Repeat the writes since that replica fell out of sync, or restore them from an archive",
+    "In the last 24 hours, every in-sync copy of a shard returned empty or with old files, and the shard "
+    "went on with data that may lack acknowledged writes",
+    "Repeat the lost writes, or restore them from an archive",
 )
 
 _LOSS_SHOWN_MS = 24 * 3600_000
@@ -81,10 +81,10 @@ def _losses(report: ClusterReport) -> Iterator[Finding]:
         age_ms, member = min(reports, key=lambda each: each[0])
         primary = next((each for each in report.members if each.id == primary_id), member)
         text = (
-            f"The shard of {primary.name} may have lost acknowledged writes {_ago(age_ms)}: its only in-sync "
-            "copy returned without its data, and the replica with the most data took over"
+            f"The shard of {primary.name} may have lost acknowledged writes {_ago(age_ms)}: every in-sync "
+            "copy returned empty or with old files, and the shard went on with the newest data that was left"
         )
-        events = Remedy("Find out when that replica fell out of sync", f"starling events {report.entry}")
+        events = Remedy("Find out how old that data is", f"starling events {report.entry}")
         repair = Remedy("Repeat the writes since then, or restore them from an archive", follows=True)
         yield WRITES_LOST.found([primary], text, events, repair)
 

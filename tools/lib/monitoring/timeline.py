@@ -63,7 +63,7 @@ _KINDS = {
     "vote": _Kind("{node} received votes from {seen_by}", detail="epoch"),
     "election-lost": _Kind("{node} lost the election in epoch {epoch}", detail="epoch"),
     "election-won": _Kind("{node} won the election in epoch {epoch}", detail="epoch"),
-    "writes-lost": _Kind("{node} replaces the only in-sync copy, which has lost its data", detail="time"),
+    "writes-lost": _Kind("{node} goes on although every in-sync copy has lost data", detail="time"),
     "promoted": _Kind("{node} is now a primary"),
     "follows": _Kind("{node} is now a replica of {primary}", "promoted", "primary"),
     "migration": _Kind("{node} started to import {slots}{previous_owner}"),

@@ -17,6 +17,7 @@ from starling.cluster.core.failover.write_acks.reelection import Reelection
 from starling.cluster.core.failover.write_acks.sync_records import SyncRecords
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.quorum import REPEAT_MS, QuorumRequest, VotedOut
+from starling.cluster.core.server_reports import ReplicaReported
 from starling.cluster.core.state import parts
 from starling.protocol.gossip.messages import (
     REPLICA_LEASE_STEP,
@@ -195,6 +196,9 @@ class InSyncSets:
                 self._local_copy.keep_in_sync(self.agreed or ())
             outbox.trace("notice", f"Agreed in-sync set: {', '.join(self.agreed or ()) or 'none'}")
             outbox.emit(InSyncChanged())
+        # A primary that has been replaced gets no agreement, and its files do not matter.
+        if self._local_copy.is_short and self._local_copy.acts_as_primary:
+            self._local_copy.note_lost_writes(self._me.node_id)
 
     def config_saved(self) -> None:
         if self.is_proposing():
@@ -268,6 +272,10 @@ class InSyncSets:
         record = self._records.about(self._me)
         return record is not None and bool(record.members) and not self.holders()
 
+    def replica_reported(self, report: ReplicaReported) -> None:
+        if report.data.state.is_complete and self._local_copy.is_short and report.node_id in self.holders():
+            self._local_copy.note_complete_replica()
+
     def allow_election_of(self, successor_id: str) -> None:
         """Asks the other primaries to record the replica `successor_id` as in sync, so that they may vote for
         it.
@@ -275,6 +283,8 @@ class InSyncSets:
         A restarted primary calls this before asking that replica to take over. The list of in-sync replicas
         that the primary sent before its restart may never have arrived.
         """
+        if self._local_copy.is_short:
+            self._local_copy.note_lost_writes(successor_id)
         record = self._records.about(self._me)
         if record is not None and record.members and successor_id not in (self.proposed or ()):
             self._propose(tuple(sorted({successor_id, *self.holders()})))
