@@ -22,10 +22,9 @@ cdef class NodeRequestHooks:
     cdef object _node, _world, _data_set, _transfers, _engine
 
     cpdef before_reply(self)
-    cdef bint _awaits_base(self) except -1
-    @cython.locals(aof=AofWriter)
-    cdef _take_news(self)
+    cdef _end_batch(self)
+    cpdef disk_advanced(self, long long end_bytes, long long offset)
     cpdef _advance(self, long long end_bytes, long long offset)
-    cpdef bint _is_layout_saved(self) except -1
+    cpdef bint is_layout_saved(self) except -1
     @cython.locals(is_due=cython.bint)
     cdef _settle(self)

@@ -6,7 +6,6 @@ has something to do.
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from functools import partial
 from typing import Protocol
 
@@ -16,7 +15,6 @@ from starling.cluster.engine.reply_rules import ReplyRules
 from starling.cluster.engine.write_acks import WriteAcks
 from starling.cluster.node.cluster_parts import ClusterParts
 from starling.cluster.node.migration.keys.migrate import Transfers
-from starling.cluster.node.persistence.aof.writer import WAITING
 from starling.cluster.node.persistence.parts import Persistence
 from starling.cluster.node.replication.replicas import ReplicaLinks
 from starling.cluster.node.world import World
@@ -47,7 +45,6 @@ class NodeRequestHooks:
         self._world, self._server, self._node = world, server, node
         self._aof, self._data_set = persistence.aof, persistence.data_set
         self._engine, self._rules, self._write_acks, self._stored = engine, rules, write_acks, server.stored
-        self._aof.store.is_allowed, self._aof.store.when_allowed = self._is_layout_saved, self._when_saved
         self._transfers, self._begun_transfers = transfers, transfers.begun
         core = server.core
         self._inputs = core.inputs if core is not None else Count()
@@ -80,6 +77,9 @@ class NodeRequestHooks:
         if self._begun_transfers:
             self._transfers.await_begun()
         self.before_reply()
+        self._end_batch()
+
+    def _end_batch(self) -> None:
         self._rules.end_batch()
         if self._server.tracking.is_used:
             self._server.tracking.flush_invalidations()
@@ -88,32 +88,29 @@ class NodeRequestHooks:
         self._settle()
 
     def before_reply(self) -> None:
-        """Flushes the AOF buffer, and ends the waits for writes that the disk has stored meanwhile."""
+        """Flushes the AOF buffer."""
         if self._server.aof_buffer.pending:
             if self._server.replication.primary is not None:
                 self._settle()  # Slot claims from the stream are saved before the writes behind them.
             self._aof.flush()
-        if self._stored.is_full != self._aof.is_full():
+        if self._stored.is_full != self._aof.queue.is_full():
             self._stored.is_full = not self._stored.is_full
             self._node.replicas.disk_advanced()
             self._engine.retry_soon()
-        if self._aof.take_news():
-            self._take_news()
 
-    def _take_news(self) -> None:
-        aof = self._aof
-        if (
-            self._server.core is not None
-            and aof.always_syncs()
-            and (cluster := self._node.cluster) is not None
-        ):
+    def disk_advanced(self, end_bytes: int, offset: int) -> None:
+        """Starts the next batch, records the proof of the last one, and only then sends its replies."""
+        self.before_reply()
+        cluster = self._node.cluster if self._server.core is not None else None
+        if cluster is not None and self._stored.is_awaited():
             cluster.data_proof.aof_synced()
-        if self._server.aof_buffer.error or self._awaits_base():
+        if self._server.aof_buffer.error:
             self._advance(0, 0)
-        elif self._is_layout_saved():
-            self._advance(aof.durable_bytes, aof.durable_offset)
+        elif cluster is None or self.is_layout_saved():
+            self._advance(end_bytes, offset)
         else:
-            self._when_saved(partial(self._advance, aof.durable_bytes, aof.durable_offset))
+            cluster.driver.when_saved(partial(self._advance, end_bytes, offset))
+        self._end_batch()
 
     def _advance(self, end_bytes: int, offset: int) -> None:
         self._stored.advance(end_bytes, offset)
@@ -121,16 +118,7 @@ class NodeRequestHooks:
         self._write_acks.disk_advanced()
         self.replica_acked()
 
-    def _awaits_base(self) -> bool:
-        """Whether this standalone primary was promoted so soon after a full sync that a restart would not
-        load its new AOF yet. In a cluster, write acks cover that.
-        """
-        if self._server.core is not None or self._aof.state != WAITING:
-            return False
-        replication = self._server.replication
-        return replication.primary is None and not replication.is_enabling_aof and self._aof.always_syncs()
-
-    def _is_layout_saved(self) -> bool:
+    def is_layout_saved(self) -> bool:
         """A restart must know whose the writes are, and whether to trust the files."""
         if self._inputs.value == self._saved_inputs or (cluster := self._node.cluster) is None:
             return True
@@ -138,10 +126,6 @@ class NodeRequestHooks:
             return False
         self._saved_inputs = -1 if cluster.driver.save_error else self.settled_inputs.value
         return True
-
-    def _when_saved(self, action: Callable[[], None]) -> None:
-        assert self._node.cluster is not None
-        self._node.cluster.driver.when_saved(action)
 
     def _settle(self) -> None:
         is_due = self.settled_inputs.value != self._inputs.value or bool(self._unsent_publications)

@@ -74,6 +74,8 @@ class ServerNode:
     """
 
     after_requests: Callable[[], None]
+    is_layout_saved: Callable[[], bool]
+    disk_advanced: Callable[[int, int], None]
     flush_stream_soon: Callable[[], None]
     acknowledge_stream: Callable[[], None]
     health: HealthCheck
@@ -124,7 +126,8 @@ class ServerNode:
         )
         # The methods are bound directly, because an interpreted wrapper would cost more than they do.
         self.before_requests, self.after_requests = hooks.before_requests, hooks.after_requests
-        self.before_reply = hooks.before_reply
+        self.before_reply, self.disk_advanced = hooks.before_reply, hooks.disk_advanced
+        self.is_layout_saved = hooks.is_layout_saved
         self.replica_acked, self.replication_advanced = hooks.replica_acked, hooks.replication_advanced
         self.clients = Clients(self)
         self.failover = CoordinatedFailover(self)
@@ -332,11 +335,7 @@ class ServerNode:
         self.service.primary_link_changed(is_up=self.server.replica_side.has_reached_primary)
         if self.cluster is not None:
             self.cluster.driver.tick()
-            if (
-                self.server.replica_side.link_up
-                and self.options.appendonly
-                and self.persistence.aof.holds_up_acks
-            ):
+            if self.server.replica_side.link_up and self.options.acks_need_disk():
                 self.cluster.data_proof.primary_reached()
 
     def data_replaced(self) -> None:
@@ -497,13 +496,14 @@ class ServerNode:
 
     def close_data_files(self, *, has_snapshot: bool) -> None:
         """Records for the next start whether the files have all data, and closes the AOF."""
-        self.before_reply()  # Closing it forgets an error of the last fsync, which some replies await.
+        self.persistence.aof.report()  # Closing it forgets an error that some replies await.
         if self.cluster is not None:
             self.cluster.data_proof.stop(has_snapshot=has_snapshot)
         else:
             self.persistence.synced_end.close()
         self.stored_changes.flush()
         self.persistence.aof.stop()
+        self.persistence.aof.report()
         self.persistence.claims.close(has_snapshot=has_snapshot)
 
     def fatal(self, text: str) -> None:

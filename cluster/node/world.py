@@ -168,7 +168,13 @@ class AppendFile(Protocol):
     def is_syncing(self) -> bool:
         """Whether a background fsync has yet to return. A busy event loop calls `done` later."""
 
-    def write(self, data: bytes | bytearray) -> None:
+    def read(self, start: int, size_bytes: int) -> bytes:
+        """Returns up to so many bytes. Raises OSError."""
+
+    def hold(self) -> Callable[[], None]:
+        """Keeps the file usable for a thread, even after close(), until the returned function is called."""
+
+    def write(self, data: bytes | bytearray | memoryview) -> None:
         """Appends data, which survives kill -9 but maybe not a power cut. On OSError, none of it remains."""
 
     def sync(self) -> None:
@@ -180,15 +186,14 @@ class AppendFile(Protocol):
     def store_soon(
         self,
         data: bytearray,
-        other: AppendFile | None,
         attachments: list[Attachment],
         done: Callable[[Exception | None, bool], None],
     ) -> None:
-        """Appends data and fsyncs this file and `other`, all in the background. `done` gets the error, after
+        """Appends data and fsyncs the file, both in the background. `done` gets the error, after
         which none of the data remains, and whether the write itself succeeded. Until then, nothing else may
         be written. Closing the file cancels the call of `done`. Raises OSError if nothing could be started.
 
-        At most two attachments are written after the fsyncs, if those succeed and their files are open.
+        At most two attachments are written after the fsync, if it succeeds and their files are open.
         """
 
     def await_store(self, timeout_ms: int | None) -> None:

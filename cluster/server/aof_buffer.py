@@ -15,8 +15,14 @@ class AofBuffer:
     """The bytes waiting to be appended to the AOF, like `aof_buf` in Redis.
 
     `is_open` is true while the AOF is enabled. `error` is the current write error, if any; writes are
-    rejected while it is set. `submitted_bytes` is the running total of bytes taken for the file, and
-    `stored_bytes` of those fsynced. The last `storing_bytes` of them are with a thread that writes them.
+    rejected while it is set.
+
+    Three marks count from the first byte ever buffered, and `stored <= submitted <= appended` always holds:
+
+    - `appended_bytes` have been added to this buffer.
+    - `submitted_bytes` have left it. A thread has yet to write the last `storing_bytes` of them, which return
+      if it fails.
+    - `stored_bytes` would be loaded after a power cut. This mark never goes back.
     """
 
     def __init__(self, clock: Clock, *, has_timestamps: bool) -> None:

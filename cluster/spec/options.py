@@ -201,6 +201,10 @@ class ServerOptions(Directives, SearchDirectives):
     def fsyncs_always(self) -> bool:
         return self.appendonly and self.appendfsync == "always"
 
+    def acks_need_disk(self) -> bool:
+        """Whether cluster-write-acks lets this node acknowledge only the writes that it has fsynced."""
+        return self.cluster_enabled and self.cluster_write_acks != 0 and self.fsyncs_always()
+
     def has_standalone_port(self) -> bool:
         return bool(self.standalone_port or self.standalone_tls_port)
 

@@ -11,7 +11,6 @@ from unittest.mock import patch
 
 from starling.cluster.node.migration.atomic import snapshot
 from starling.cluster.node.migration.atomic.exporting import ExportJob
-from starling.cluster.node.persistence.aof.writer import ON
 from starling.cluster.node.server import ServerNode
 from starling.cluster.scripting import time_slices
 from starling.cluster.server.memory_accounting import Allocated
@@ -347,7 +346,7 @@ class Run:
         self._note_successes()
         host = self._host(step)
         node = host.node
-        if node.persistence.aof.state != ON or not _is_comparable(host):
+        if not node.persistence.aof.queue.has_base or not _is_comparable(host):
             return
         node.persistence.aof.flush(force=True)
         simulation, disk = Simulation(0), SimDisk()

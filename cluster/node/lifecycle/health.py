@@ -92,7 +92,7 @@ class HealthCheck:
         """Describes the work that has waited too long for the disk, or returns ""."""
         files, timeout_ms = self.persistence, self.server.options.cluster_node_timeout
         stall_ms = timeout_ms if self.server.stored.is_behind() else max(FSYNC_STALL_MIN_MS, timeout_ms)
-        if files.aof.syncs_pending and files.aof.sync_pending_ms > stall_ms:
+        if files.aof.sync_pending_ms > stall_ms:
             return "an fsync of the AOF does not return"
         # Elections and slot moves wait for a primary's durable changes.
         pending_ms = self.driver.save_pending_ms if self.driver is not None else 0

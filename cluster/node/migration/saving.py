@@ -15,7 +15,6 @@ from starling.cluster.core.admin_commands import CommandRefused
 from starling.cluster.core.core import Core
 from starling.cluster.engine.engine import Engine
 from starling.cluster.node.migration.durability import may_write, responsive_replicas
-from starling.cluster.node.persistence.aof.writer import ON
 from starling.cluster.node.persistence.parts import Persistence
 from starling.cluster.node.world import World
 from starling.cluster.server.server import Server
@@ -114,15 +113,17 @@ class ImportSaver:
         return not self._server.options.save or self._rdb.saved_snapshot >= request.snapshot
 
     def _is_synced(self, aof_bytes: int) -> bool:
-        aof = self._server.aof_buffer
-        # Turning the AOF off discards its buffer, so `appended_bytes` can shrink.
-        return self._aof.state == ON and aof.stored_bytes >= min(aof_bytes, aof.appended_bytes)
+        return self._aof.queue.has_base and self._server.aof_buffer.stored_bytes >= aof_bytes
 
     def _has_failed(self, request: _Request) -> bool:
         if self._is_on_disk(request):
             return False
         if self._server.options.appendonly:
-            return not (self._aof.is_healthy if self._aof.state == ON else self._aof_rewriter.last_ok)
+            return (
+                bool(self._server.aof_buffer.error)
+                if self._aof.queue.has_base
+                else not self._aof_rewriter.last_ok
+            )
         return self._rdb.failed_snapshot >= request.snapshot
 
     def _is_on_replicas(self, request: _Request) -> bool:

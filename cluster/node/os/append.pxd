@@ -10,7 +10,6 @@ cdef class OsAppendFile:
     cdef public object _calls, _in_background, _lock
     cdef StoreThreads _threads
     cdef StoreThread _thread
-    cdef OsAppendFile _other
     cdef object _stored
     cdef list _attachments
     cdef public bint _is_torn, _is_closed, _is_direct
@@ -20,8 +19,8 @@ cdef class OsAppendFile:
     @cython.locals(written=Py_ssize_t, size=Py_ssize_t)
     cpdef write(self, object data)
     @cython.locals(thread=StoreThread, job=StoreJob, each=Attachment)
-    cpdef store_soon(self, bytearray data, object other, list attachments, object done)
-    @cython.locals(job=StoreJob, other=OsAppendFile, number=cython.int, size_bytes=Py_ssize_t,
+    cpdef store_soon(self, bytearray data, list attachments, object done)
+    @cython.locals(job=StoreJob, number=cython.int, size_bytes=Py_ssize_t,
                    attachments=list, each=Attachment, index=cython.int)
     cpdef _store_ended(self)
     cpdef bint _is_ready(self) except -1

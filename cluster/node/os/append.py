@@ -6,14 +6,12 @@ import contextlib
 import os
 import threading
 from collections.abc import Callable
-from typing import cast
 
 from starling.cluster.node.attachment import Attachment
 from starling.cluster.node.os.append_write import write_buffer
 from starling.cluster.node.os.files import OsFiles, folder_of
 from starling.cluster.node.os.store_thread import StoreThread, StoreThreads
 from starling.cluster.node.runtime.errors import error_text
-from starling.cluster.node.world import AppendFile
 
 InBackground = Callable[[Callable[[], None], Callable[[Exception | None], None]], object]
 _NO_DATA = bytearray()
@@ -39,10 +37,9 @@ class OsAppendFile:
         self._calls = calls = files.calls
         self._in_background, self._threads = in_background, threads
         self._thread: StoreThread | None = None
-        self._other: OsAppendFile | None = None
         self._attachments: list[Attachment] | None = None
         self._stored: Callable[[Exception | None, bool], None] | None = None
-        self._descriptor = calls.open(name, os.O_WRONLY | os.O_APPEND | os.O_CREAT)
+        self._descriptor = calls.open(name, os.O_RDWR | os.O_APPEND | os.O_CREAT)
         self._is_direct = calls.write is os.write and calls.is_main_thread()
         self._is_torn = False
         self._is_closed = False
@@ -60,7 +57,14 @@ class OsAppendFile:
             self.close()
             raise
 
-    def write(self, data: bytes | bytearray) -> None:
+    def read(self, start: int, size_bytes: int) -> bytes:
+        return self._calls.pread(self._descriptor, size_bytes, start)
+
+    def hold(self) -> Callable[[], None]:
+        self._begin_sync()
+        return self._end_sync
+
+    def write(self, data: bytes | bytearray | memoryview) -> None:
         """Appends data. A partial write is truncated away, so that later data never follows half a record."""
         if self._is_torn:
             self._truncate()
@@ -70,7 +74,7 @@ class OsAppendFile:
             self._write_rest(data, written)
         self.size_bytes += size
 
-    def _write_rest(self, data: bytes | bytearray, written: int) -> None:
+    def _write_rest(self, data: bytes | bytearray | memoryview, written: int) -> None:
         try:
             while written < len(data):
                 count = self._calls.write(self._descriptor, memoryview(data)[written:] if written else data)
@@ -104,19 +108,15 @@ class OsAppendFile:
     def store_soon(
         self,
         data: bytearray,
-        other: AppendFile | None,
         attachments: list[Attachment],
         done: Callable[[Exception | None, bool], None],
     ) -> None:
         assert self._threads is not None
         if self._is_torn:
             self._truncate()
-        thread, self._other = self._threads.idle(), cast("OsAppendFile | None", other)
+        thread = self._threads.idle()
         job = thread.job
         job.descriptor, job.data, job.size_bytes = self._descriptor, data, self.size_bytes + len(data)
-        job.other_descriptor = -1
-        if self._other is not None:
-            job.other_descriptor, job.other_size_bytes = self._other._descriptor, self._other.size_bytes
         self._attachments = attachments = [each for each in attachments if _file_of(each)._is_ready()]
         job.attach([(_file_of(each)._descriptor, each.data) for each in attachments])
         thread.start(self._store_ended)
@@ -124,19 +124,15 @@ class OsAppendFile:
             _file_of(each)._begin_sync()
         self._thread, self._stored, self.size_bytes = thread, done, job.size_bytes
         self._begin_sync()
-        if self._other is not None:
-            self._other._begin_sync()
 
     def _store_ended(self) -> None:
         assert self._thread is not None
-        job, other, done = self._thread.job, self._other, self._stored
-        self._thread = self._other = self._stored = None
+        job, done = self._thread.job, self._stored
+        self._thread = self._stored = None
         number, size_bytes, job.data = job.error_number, len(job.data), _NO_DATA
         if number:
             self._take_back(size_bytes)
         self._end_sync()
-        if other is not None:
-            other._end_sync()
         attachments, self._attachments = self._attachments or [], None
         for index, each in enumerate(attachments):
             _file_of(each)._attachment_ended(each, -1 if number else job.attachment_error(index))

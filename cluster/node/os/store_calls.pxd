@@ -5,8 +5,8 @@ cdef struct Append:
 
 
 cdef class StoreJob:
-    cdef public int descriptor, other_descriptor, error_number
-    cdef public long long size_bytes, other_size_bytes
+    cdef public int descriptor, error_number
+    cdef public long long size_bytes
     cdef public bint is_written
     cdef bytearray _data
     cdef const char *_start

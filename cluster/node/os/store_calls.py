@@ -11,20 +11,20 @@ from starling.cluster.node.os.system import sync_data
 
 
 class StoreJob:
-    """Appends `data` to one file, and fsyncs that and another one, unless its descriptor is -1. The sizes are
-    those of the files afterwards. The outcome is in `error_number` and `is_written`.
+    """Appends `data` to a file, and fsyncs it. `size_bytes` is the file's size afterwards. The outcome is in
+    `error_number` and `is_written`.
     """
 
     def __init__(self) -> None:
-        self.descriptor = self.other_descriptor = -1
+        self.descriptor = -1
         self.data = bytearray()
-        self.size_bytes = self.other_size_bytes = self.error_number = 0
+        self.size_bytes = self.error_number = 0
         self.is_written = False
         self._attachments: list[tuple[int, bytearray]] = []
         self._attachment_errors = [0, 0]
 
     def attach(self, writes: list[tuple[int, bytearray]]) -> None:
-        """Sets up to two descriptors, and what to append to each after the fsyncs."""
+        """Sets up to two descriptors, and what to append to each after the fsync."""
         self._attachments = writes
 
     def attachment_error(self, index: int) -> int:
@@ -45,9 +45,6 @@ class StoreJob:
         _write(self.descriptor, self.data)
         self.is_written = True
         sync_data(self.descriptor)
-        if self.other_descriptor >= 0:
-            sync_data(self.other_descriptor)
-            set_synced_size(self.other_descriptor, self.other_size_bytes)
         set_synced_size(self.descriptor, self.size_bytes)
         for index, (descriptor, data) in enumerate(self._attachments):
             self._attachment_errors[index] = 0

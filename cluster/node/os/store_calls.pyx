@@ -39,7 +39,7 @@ cdef extern from * nogil:
 
 cdef class StoreJob:
     def __init__(self):
-        self.descriptor = self.other_descriptor = -1
+        self.descriptor = -1
         self.data = bytearray()
 
     @property
@@ -85,10 +85,6 @@ cdef class StoreJob:
         self.is_written = True
         if sync_data(self.descriptor):
             return errno
-        if self.other_descriptor >= 0:
-            if sync_data(self.other_descriptor):
-                return errno
-            set_synced_size(self.other_descriptor, self.other_size_bytes)
         set_synced_size(self.descriptor, self.size_bytes)
         for index in range(self._append_count):
             append = &self._appends[index]

@@ -56,7 +56,7 @@ class SimFileCalls:
         self._disk.count_change()
 
     def open(self, name: str, flags: int, /) -> int:
-        if flags & os.O_WRONLY:
+        if flags & (os.O_WRONLY | os.O_RDWR):
             self._scheduler.use_disk("change")
         if flags & os.O_CREAT and self._tree.find(name) is None:
             self._link({self._tree.entry(name): File(self._tree.clock)})

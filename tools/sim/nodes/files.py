@@ -10,7 +10,7 @@ from starling.cluster.node.attachment import Attachment
 from starling.cluster.node.os.append import OsAppendFile
 from starling.cluster.node.os.files import OsFiles
 from starling.cluster.node.runtime.errors import error_text
-from starling.cluster.node.world import AppendFile, Wait
+from starling.cluster.node.world import Wait
 from starling.tools.sim.nodes.file_calls import SimFileCalls
 from starling.tools.sim.nodes.scheduler import Scheduler
 
@@ -67,15 +67,10 @@ class SimAppendFile(OsAppendFile):
     def store_soon(
         self,
         data: bytearray,
-        other: AppendFile | None,
         attachments: list[Attachment],
         done: Callable[[Exception | None, bool], None],
     ) -> None:
-        files, start_bytes = (
-            [self] if other is None else [self, cast("SimAppendFile", other)],
-            self.size_bytes,
-        )
-        is_written = False
+        start_bytes, is_written = self.size_bytes, False
         attached = {
             each: file for each in attachments if (file := cast("SimAppendFile", each.file))._is_ready()
         }
@@ -85,8 +80,7 @@ class SimAppendFile(OsAppendFile):
             nonlocal is_written
             self.write(data)
             is_written = True
-            for each in files:
-                each.sync()
+            self.sync()
             for attachment, file in attached.items():
                 try:
                     file.write(attachment.data)
@@ -100,12 +94,12 @@ class SimAppendFile(OsAppendFile):
                 self._take_back(self.size_bytes - start_bytes)
             for attachment, number in outcomes.items():
                 attachment.error_number = number
-            for each in (*files, *attached.values()):
+            for each in (self, *attached.values()):
                 each._end_sync()
             if not self._is_closed:
                 done(error, is_written)
 
-        for each in (*files, *attached.values()):
+        for each in (self, *attached.values()):
             each._begin_sync()
         self._wait_for_store = self._scheduler.in_background(work, ended)
 

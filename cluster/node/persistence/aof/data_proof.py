@@ -220,7 +220,7 @@ class DataProof:
         if not self._options.appendonly or self._is_unfit():
             return None
         # Without a backlog, writes do not advance the position. With write acks there are then none.
-        is_counted = self._replication.backlog is not None or aof.holds_up_acks
+        is_counted = self._replication.backlog is not None or self._options.acks_need_disk()
         if not (aof.syncs_every_write and is_counted) or self._world.now_ms() < self._retry_ms:
             return self._partial()
         if not aof.matches_memory:

@@ -1,7 +1,7 @@
 """AOF rewriting: a forked child writes a new base file, which makes the older files obsolete.
 
-Writes after the fork also go to a new incremental file. When the base is complete and that file is fsynced, a
-new manifest lists the two. Until then the old files have every write, so a failed rewrite changes nothing.
+The writes after the fork are then copied to a new incremental file, and a cut (cut.py) lists the two in a new
+manifest. Until then the old files have every write, so a failed rewrite changes nothing.
 """
 
 from __future__ import annotations
@@ -13,8 +13,10 @@ from functools import partial
 from itertools import chain
 from zlib import crc32
 
-from starling.cluster.node.persistence.aof.install import AofInstaller
-from starling.cluster.node.persistence.aof.writer import OFF, ON, WAITING, AofWriter
+from starling.cluster.durability.aof_queue import IDLE
+from starling.cluster.durability.aof_states import DROPPED, OFF
+from starling.cluster.node.persistence.aof.cut import NextFile, start_work
+from starling.cluster.node.persistence.aof.writer import AofWriter
 from starling.cluster.node.persistence.directory.file_choice import describe_aof
 from starling.cluster.node.persistence.snapshots.child_progress import AOF
 from starling.cluster.node.persistence.snapshots.rdb import RdbPersistence
@@ -32,9 +34,8 @@ LIMIT_MS_MAX = 60 * 60_000
 MINUTE_MS = 60_000
 URGENT_RETRY_MS = 5000
 """The longest wait for the next attempt at a base file without which the node is sick."""
-
-_Step = Callable[[Callable[[str], None]], None]
-"""Starts work that waits for the disk. Its callback receives "" or an error message."""
+CUT_BYTES_MAX = 1 << 20
+"""How much is left to copy for the cut, which replies may wait for."""
 
 
 @dataclass(slots=True)
@@ -58,7 +59,7 @@ class AofRewriter:
         self._folder = aof.folder
         self._rdb = rdb
         self._dir = self._options.dir
-        self._installer = AofInstaller(world, log, aof.folder)
+        self._queue, self._installer = aof.queue, aof.installer
         self._rewrite: _Rewrite | None = None
         self._began_ms = self._child_ended_ms = 0
         self._repaired_gaps = 0
@@ -76,7 +77,7 @@ class AofRewriter:
     @property
     def first_base_error(self) -> str:
         """Why the AOF has no base file, without which it saves nothing, or ""."""
-        return self._last_error if self._aof.state == WAITING and not self.last_ok else ""
+        return self._last_error if self._queue.lacks_base and not self.last_ok else ""
 
     @property
     def is_running(self) -> bool:
@@ -97,7 +98,7 @@ class AofRewriter:
     @property
     def has_gaps(self) -> bool:
         """Whether the AOF may lack writes until it is rewritten."""
-        return self._aof.state == ON and self._server.aof_buffer.gaps != self._repaired_gaps
+        return self._queue.has_base and self._server.aof_buffer.gaps != self._repaired_gaps
 
     @property
     def has_acknowledged_writes(self) -> bool:
@@ -105,7 +106,11 @@ class AofRewriter:
         aof, replication = self._aof, self._server.replication
         if replication.primary is not None and replication.aof_failed:
             return True  # It has acknowledged nothing since, even if it has dropped its buffer.
-        return aof.matches_memory and aof.syncs_every_write and not (self.has_gaps or aof.lacks_acknowledged)
+        return (
+            aof.matches_memory
+            and aof.syncs_every_write
+            and not (self.has_gaps or self._queue.lacks_acknowledged)
+        )
 
     # Startup
 
@@ -130,14 +135,16 @@ class AofRewriter:
         base = self._folder.manifest.base
         self.base_bytes = self._folder.size_bytes(base) if base is not None else 0
 
-    def _begin_increment(self) -> int:
+    def _begin_increment(self, rewrite: _Rewrite) -> int:
         """Starts the rewrite's incremental file, and returns the initial value of its checksum. A new AOF
         gets a new value, so that its checksums do not match with any other base file.
         """
         aof = self._aof
-        if aof.state != ON:
+        if not self._queue.has_base:
             aof.annotations.crc = crc32(self._server.replication.history().encode(), aof.annotations.crc)
-        return aof.annotations.crc if aof.state == OFF else aof.begin_increment()
+        if self._queue.state is OFF:
+            return aof.annotations.crc
+        return aof.begin_increment(rewrite.manifest, partial(self._ended, rewrite))
 
     def _base(self, seed: int, count: Callable[[int], None] = lambda _: None) -> Iterable[bytes]:
         if self._options.aof_use_rdb_preamble:
@@ -155,7 +162,6 @@ class AofRewriter:
 
     def switch_on(self) -> None:
         """Enables the AOF and starts or schedules the rewrite that creates its base file. Raises OSError."""
-        self._aof.wait_for_base()
         if self._rewrite is not None:
             self._log(
                 "warning",
@@ -163,6 +169,7 @@ class AofRewriter:
                 "AOF and starting a rewrite now.",
             )
             self._cancel()
+        self._aof.wait_for_base()
         if self._must_wait():
             self.is_scheduled = True
             self._log(
@@ -190,7 +197,7 @@ class AofRewriter:
 
     def restart_after_sync(self) -> None:
         """Restarts the AOF from a new base file, after a full sync has replaced the dataset."""
-        if self._aof.state != OFF:
+        if self._queue.state is not OFF:
             self.switch_off()
             try:
                 self.switch_on()
@@ -222,8 +229,7 @@ class AofRewriter:
         if rewrite is not None and rewrite.child is not None:
             self._log("notice", f"Killing AOF child: {rewrite.child.pid}")
             rewrite.child.kill()
-        if not self.is_installing:
-            self._aof.drop_increment()
+        self._aof.drop_increment()
 
     def _must_wait(self) -> bool:
         # After the data in memory was discarded, the files are this node's only copy until a full sync ends.
@@ -257,9 +263,9 @@ class AofRewriter:
         self.is_scheduled = False
         manifest = self._folder.next_manifest()
         base = manifest.set_base(self._folder.prefix, is_rdb=self._options.aof_use_rdb_preamble)
-        if self._aof.state != OFF:
+        if self._queue.state is not OFF:
             manifest.add_increment(self._folder.prefix)
-        manifest.retire_increments(keep_last=self._aof.state != OFF)
+        manifest.retire_increments(keep_last=self._queue.state is not OFF)
         rewrite = _Rewrite(manifest, self._options.dir, self._server.aof_buffer.gaps)
         progress = self._rdb.track_child()
 
@@ -270,7 +276,7 @@ class AofRewriter:
         try:
             self._rdb.claims.update(needs_aof=True)
             self._folder.make()
-            seed = self._begin_increment()
+            seed = self._begin_increment(rewrite)
             self.count += 1
             child = self._world.fork_save(
                 self._folder.path(base.name), lambda: self._base(seed, progress.count), ended, progress
@@ -281,7 +287,7 @@ class AofRewriter:
             self._log("warning", f"Can't rewrite append only file in background: {error_text(error)}")
             self._failed(error_text(error))
             # Without its first base the AOF holds nothing, so that rewrite has to be retried.
-            self.is_scheduled = self._aof.state == WAITING
+            self.is_scheduled = self._queue.lacks_base
             return error_text(error)
         self._rewrite, rewrite.child = rewrite, child
         self._began_ms = self._world.now_ms()
@@ -292,46 +298,56 @@ class AofRewriter:
         if rewrite is not self._rewrite:
             return
         rewrite.child, self._child_ended_ms = None, self._world.now_ms()
-        if not failure:
-            self._log("notice", "Background AOF rewrite terminated with success")
-        steps: list[_Step] = []
-        if self._aof.state == ON and self._options.appendfsync == "always":
-            # Replies will wait for the new file's fsyncs, so its bulk is written out beforehand.
-            steps.append(partial(self._aof.sync_increment, is_final=False))
-        if self._aof.state != OFF:
-            steps.append(partial(self._aof.sync_increment, is_final=True))
-        steps.append(partial(self._installer.install, rewrite.manifest))
-        self._continue(rewrite, steps, failure)
+        if failure:
+            self._ended(rewrite, failure)
+            return
+        self._log("notice", "Background AOF rewrite terminated with success")
+        if (next_file := self._aof.next_file) is not None:
+            self._catch_up(rewrite, next_file, None, "")
+        else:
+            done = partial(self._ended, rewrite)
+            self._installer.install(rewrite.manifest, lambda: None, done, lambda _: None)
 
-    def _continue(self, rewrite: _Rewrite, steps: list[_Step], failure: str) -> None:
-        """Starts the next of the remaining steps, unless the last has failed or the rewrite is cancelled."""
+    def _catch_up(self, rewrite: _Rewrite, next_file: NextFile, last_lag: int | None, failure: str) -> None:
+        """Copies the writes since the fork in rounds, beside the queue. The first round also fsyncs them."""
+        end_bytes = self._queue.written.end_bytes
+        lag = end_bytes - next_file.end
+
+        def copy() -> None:
+            next_file.extend(end_bytes)
+            if last_lag is None:
+                next_file.file.sync()
+
+        if failure or rewrite is not self._rewrite:
+            self._ended(rewrite, failure)
+        elif lag > CUT_BYTES_MAX and (last_lag is None or lag < last_lag):
+            done = partial(self._catch_up, rewrite, next_file, lag)
+            start_work(self._world, copy, done, next_file.file, next_file.source)
+        else:
+            self._queue.is_cut_wanted = True
+            self._aof.flush()
+
+    def _ended(self, rewrite: _Rewrite, failure: str) -> None:
         if rewrite is not self._rewrite:
             return
-        if steps and not failure:
-            steps[0](partial(self._continue, rewrite, steps[1:]))
-            return
-        self._rewrite = None
+        self._cancel()
         self.last_duration_s = (self._world.now_ms() - self._began_ms) // 1000
         if not failure:
             self._installed(rewrite)
             return
-        self._aof.drop_increment()
         outcome = failure if failure.startswith(BY_SIGNAL) else f"terminated with error: {failure}"
         self._log("warning", f"Background AOF rewrite {outcome}")
         if failure != STOPPED:
             self.failures += 1
             self._failed(failure)
-        self.is_scheduled |= self._aof.state == WAITING
+        self.is_scheduled |= self._queue.lacks_base
 
     def _installed(self, rewrite: _Rewrite) -> None:
-        """Switches to the files of the new manifest, and deletes those that they replace."""
-        began_ns = self._server.clock.stopwatch_ns()
+        """Deletes the files that the new manifest has replaced."""
         self._repaired_gaps = rewrite.gaps_at_fork
         self.last_ok = True
         self.failures = self._failed_attempts = 0
         self._limited_until_ms = 0
-        self._aof.adopt_increment()
-        self._server.record_latency("aof-rename", self._server.clock.stopwatch_ns() - began_ns)
         for each in rewrite.manifest.increments:
             renamed = f"the temporary AOF incr file {self._folder.temporary} into {each.name}"
             self._log("notice", f"Successfully renamed {renamed}")
@@ -354,7 +370,7 @@ class AofRewriter:
         self._aof.base_failed(error)
         if self._failed_attempts < FAILURES_BEFORE_LIMIT:
             return
-        if self._aof.state == WAITING and (self._options.cluster_enabled or self._aof.drop_reason):
+        if self._queue.lacks_base and (self._options.cluster_enabled or self._queue.state is DROPPED):
             self._limited_until_ms = self._world.now_ms() + URGENT_RETRY_MS
         else:
             wait_ms = min(LIMIT_MS_MAX, MINUTE_MS << (self._failed_attempts - FAILURES_BEFORE_LIMIT))
@@ -369,34 +385,29 @@ class AofRewriter:
 
     def _note_changes(self) -> None:
         server, aof = self._server, self._aof
-        aof.folder.is_outdated |= bool(server.dirty or server.replication.data_generation or aof.state != OFF)
+        aof.folder.is_outdated |= bool(
+            server.dirty or server.replication.data_generation or self._queue.state is not OFF
+        )
 
     def describe(self) -> dict[bytes, bytes]:
         """Returns the auxiliary fields by which a restart compares an RDB file with the AOF, if any."""
         self._note_changes()
         size_bytes = self._aof.size_bytes + len(self._server.aof_buffer.pending)
-        return describe_aof(self._folder, size_bytes if self._aof.state == ON else None)
+        return describe_aof(self._folder, size_bytes if self._queue.has_base else None)
 
     def tick(self) -> None:
         """Starts a scheduled or automatic rewrite when it is due. Called ten times a second."""
         # This must run in the parent, because what a saving child notes is lost when it exits.
         self._note_changes()
-        if self._aof.must_start_over:
-            is_repeat = bool(self._aof.drop_reason)
-            self._cancel()
-            self._aof.drop_buffer()
-            self.is_scheduled, self._limited_until_ms = (
-                True,
-                self._world.now_ms() + URGENT_RETRY_MS * is_repeat,
-            )
-        if self._aof.state != ON and not (self.is_scheduled or self._folder.has_released_files):
+        self.is_scheduled |= self._queue.lacks_base and self._rewrite is None
+        if not self._queue.has_base and not (self.is_scheduled or self._folder.has_released_files):
             return
         if self._must_wait() or self._world.now_ms() < self._limited_until_ms:
             return
         if self.is_scheduled:
             self.start()
             return
-        if self.has_gaps and self._aof.is_healthy:
+        if self.has_gaps and not self._server.aof_buffer.error:
             self._log("notice", "Starting automatic rewriting of AOF, which may lack writes")
             self.start()
             return
@@ -406,7 +417,7 @@ class AofRewriter:
             return
         percentage = self._options.auto_aof_rewrite_percentage
         size = self._aof.size_bytes
-        if self._aof.state != ON or not percentage or size <= self._options.auto_aof_rewrite_min_size:
+        if not self._queue.has_base or not percentage or size <= self._options.auto_aof_rewrite_min_size:
             return
         growth = size * 100 // max(1, self.base_bytes) - 100
         if growth >= percentage and self._rdb.has_memory_for_child():
@@ -416,10 +427,10 @@ class AofRewriter:
     @property
     def blocks_shutdown(self) -> bool:
         """Whether the first base file is being written, or is about to be, or must save a primary's data."""
-        if self._aof.drop_reason:
+        if self._queue.state is DROPPED:
             return self._server.replication.primary is None
         is_due = self.is_scheduled and self.last_ok and not self._server.replication.data.state.is_discarded
-        return self._aof.state == WAITING and (self._rewrite is not None or is_due)
+        return self._queue.lacks_base and (self._rewrite is not None or is_due)
 
     def stop(self, *, force: bool) -> str | None:
         """Kills any rewrite and fsyncs the AOF before shutdown. The file stays open, because the shutdown may
@@ -435,7 +446,7 @@ class AofRewriter:
         if self._rewrite is not None and not self.is_installing:
             self._log("warning", "There is a child rewriting the AOF. Killing it!")
             self._cancel()
-        if self._aof.state != OFF:
+        if self._queue.state is not OFF:
             self._log("notice", "Calling fsync() on the AOF file.")
             self._aof.flush_and_sync()
         return None
@@ -447,7 +458,7 @@ class AofRewriter:
         aof = self._aof
         current_s = (self._world.now_ms() - self._began_ms) // 1000 if self.is_running else -1
         fields: dict[str, str | int] = {
-            "aof_enabled": int(aof.state != OFF),
+            "aof_enabled": int(self._queue.state is not OFF),
             "aof_rewrite_in_progress": int(self.is_running),
             "aof_rewrite_scheduled": int(self.is_scheduled),
             "aof_last_rewrite_time_sec": self.last_duration_s,
@@ -455,15 +466,15 @@ class AofRewriter:
             "aof_last_bgrewrite_status": "ok" if self.last_ok else "err",
             "aof_rewrites": self.count,
             "aof_rewrites_consecutive_failures": self.failures,
-            "aof_last_write_status": "ok" if aof.is_healthy else "err",
+            "aof_last_write_status": "err" if self._server.aof_buffer.error else "ok",
         }
-        if aof.state != OFF:
+        if self._queue.state is not OFF:
             fields |= {
                 "aof_current_size": aof.size_bytes,
                 "aof_base_size": self.base_bytes,
                 "aof_pending_rewrite": int(self.is_scheduled),
                 "aof_buffer_length": len(self._server.aof_buffer.pending),
-                "aof_pending_bio_fsync": aof.syncs_pending,
+                "aof_pending_bio_fsync": int(self._queue.job is not IDLE),
                 "aof_delayed_fsync": aof.delayed_syncs,
             }
         return fields

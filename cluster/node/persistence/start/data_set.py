@@ -10,7 +10,7 @@ from starling.cluster.durability.data_files import DataFiles
 from starling.cluster.durability.start_cases import Choice, choose
 from starling.cluster.engine.engine import Engine
 from starling.cluster.node.persistence.aof.rewrite import AofRewriter
-from starling.cluster.node.persistence.aof.writer import WAITING, AofWriter
+from starling.cluster.node.persistence.aof.writer import AofWriter
 from starling.cluster.node.persistence.directory.aof_folder import AofFolderError, kept_name
 from starling.cluster.node.persistence.directory.claims import FileClaims
 from starling.cluster.node.persistence.directory.file_choice import read_data_files
@@ -358,7 +358,7 @@ class DataSet:
     def load_append_only_file(self) -> str | None:
         """Implements DEBUG LOADAOF. Returns an error message on failure."""
         self.aof.flush(force=True)
-        if self.engine.has_queued_writes() or self.server.aof_buffer.pending or self.aof.state == WAITING:
+        if self.engine.has_queued_writes() or self.server.aof_buffer.pending or self.aof.queue.lacks_base:
             failure = "Can't load the AOF, because it does not have all writes yet"
             self.log("warning", failure)
             return failure

@@ -6,7 +6,6 @@ import pytest
 
 from starling.cluster.node.clients.ports import StartError
 from starling.cluster.node.config import file as config_file
-from starling.cluster.node.persistence.aof.writer import ON, WAITING
 from starling.cluster.spec.options import ServerOptions
 from tests.cluster.node.shared.cluster import Sharing
 from tests.cluster.node.simulated import Cluster, synced_pair
@@ -187,7 +186,7 @@ def test_writes_go_on_while_config_set_creates_the_aof_and_are_durable_afterward
         host.disk.rewrite_ms = 5000
         host.call_ok("CONFIG", "SET", "appendonly", "yes")
     count = 0
-    while any(host.node.persistence.aof.state != ON for host in cluster.hosts):
+    while any(not host.node.persistence.aof.queue.has_base for host in cluster.hosts):
         began_ms, count = cluster.simulation.now_ms, count + 1
         assert primary.call("INCR", "k") == count
         assert cluster.simulation.now_ms - began_ms < 100
@@ -212,7 +211,7 @@ def test_a_replica_shuts_down_while_it_writes_its_aof_after_a_full_sync(how, is_
     if not is_cluster:
         replica.call_ok("REPLICAOF", primary.host, str(primary.port))
     cluster.until(lambda: replica.node.server.databases[0].stored_count(), 10_000)
-    assert replica.node.persistence.aof.state == WAITING
+    assert replica.node.persistence.aof.queue.lacks_base
     cluster.send(replica.host, "SHUTDOWN", *how)
     cluster.until(lambda: replica.node.is_stopped, 5000)
     cluster.run(1000)

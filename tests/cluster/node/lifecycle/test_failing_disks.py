@@ -2,7 +2,7 @@
 
 import pytest
 
-from starling.cluster.node.persistence.aof import writer as aof
+from starling.cluster.durability import aof_queue
 from starling.protocol.resp.types import ErrorReply
 from tests.cluster.node.lifecycle.durable import OTHER, assert_recovers, await_writable, is_in_sync, running
 from tests.cluster.node.lifecycle.sickness import fail_saves, health
@@ -63,7 +63,7 @@ def test_a_replica_leaves_the_in_sync_set(fault):
 
 @pytest.mark.parametrize("restarts", [False, True])
 def test_a_replica_keeps_a_bounded_buffer(restarts, monkeypatch):
-    monkeypatch.setattr(aof, "UNWRITTEN_BYTES_MAX", 20_000)
+    monkeypatch.setattr(aof_queue, "UNWRITTEN_BYTES_MAX", 20_000)
     cluster = running()
     cluster.replica.disk.fault = "full"
     for _ in range(80):

@@ -3,7 +3,7 @@
 import pytest
 from greenlet import getcurrent
 
-from starling.cluster.node.persistence.aof import writer as aof
+from starling.cluster.durability import aof_queue
 from starling.tools.sim.nodes.files import SimAppendFile
 from tests.cluster.node.endpoints import Connection
 from tests.cluster.node.lifecycle.durable import OTHER, assert_recovers, await_writable, is_in_sync, running
@@ -131,7 +131,7 @@ def test_a_slow_disk_causes_no_error():
 
 @pytest.mark.parametrize("fault", HANGS)
 def test_a_replica_leaves_the_in_sync_set_and_keeps_a_bounded_buffer(fault, monkeypatch):
-    monkeypatch.setattr(aof, "WAITING_BYTES_MAX", 20_000)
+    monkeypatch.setattr(aof_queue, "WAITING_BYTES_MAX", 20_000)
     cluster = running()
     cluster.replica.disk.fault = fault
     cluster.write()

@@ -80,7 +80,7 @@ def test_a_partial_write_is_truncated(
 def test_attachments_follow_a_successful_store_and_fail_alone(tmp_path, world, names, outcomes, copied):
     file, *others = (world.open_append(str(tmp_path / each), durable=False) for each in names)
     attachments, errors = [Attachment(each, bytearray(b"attached")) for each in others], []
-    file.store_soon(bytearray(b"stored"), None, attachments, lambda error, _: errors.append(error))
+    file.store_soon(bytearray(b"stored"), attachments, lambda error, _: errors.append(error))
     file.await_store(None)
     assert [error is None for error in errors] == [bool(copied)]
     assert [each.error_number for each in attachments] == outcomes

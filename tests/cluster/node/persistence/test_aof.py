@@ -107,7 +107,7 @@ def test_the_aof_can_be_enabled_and_disabled_at_runtime(single: SingleNode, raw:
     raw.send(SET)
     assert raw.send(b"CONFIG SET appendonly yes\r\n") == b"+OK\r\n"
     raw.send(b"SET b 2\r\n")
-    assert single.node.persistence.aof.state == "on"
+    assert single.node.persistence.aof.queue.has_base
     single.restart(appendonly="yes")
     raw = single.connect()
     assert raw.send(b"MGET a b\r\n") == b"*2\r\n$1\r\n1\r\n$1\r\n2\r\n"

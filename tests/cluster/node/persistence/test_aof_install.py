@@ -2,8 +2,9 @@
 
 import pytest
 
-from starling.cluster.node.persistence.aof.next_file import NextIncrement
+from starling.cluster.node.persistence.aof import rewrite
 from tests.cluster.node.persistence.writer import Writer
+from tests.cluster.node.simulated import hold_children
 
 MANIFEST = "appendonlydir/appendonly.aof.manifest"
 
@@ -30,41 +31,64 @@ def test_a_slow_rewrite_delays_no_write_and_a_crash_leaves_no_gap(cuts_power):
 
 
 @pytest.mark.parametrize("seed", range(6))
-def test_always_fsyncs_both_files_while_either_manifest_may_survive(seed, monkeypatch):
+def test_always_acknowledges_nothing_while_either_manifest_may_survive(seed, monkeypatch):
     writer, jobs = Writer(appendfsync="always"), []
     world = writer.single.world
     start = world.in_background
 
-    def start_only_batches(work, done):
-        return start(work, done) if "store_soon" in repr(work) else jobs.append(work)
+    def hold_the_cut(work, done):
+        return jobs.append(work) if "install" in repr(work) else start(work, done)
 
-    monkeypatch.setattr(world, "in_background", start_only_batches)
+    monkeypatch.setattr(world, "in_background", hold_the_cut)
     writer.raw.send(b"BGREWRITEAOF\r\n", wait_ms=5)
     writer.write_until(lambda: writer.rewriter.is_installing)
     if seed % 2:
         jobs[-1]()
-    writer.write()
+    assert writer.raw.send(b"RPUSH l 0\r\n", wait_ms=500) == b""
     assert writer.restarted_count(seed) == writer.count
 
 
+@pytest.mark.parametrize("policy", ["always", "no"])
 @pytest.mark.parametrize("recovers", [False, True])
-def test_a_manifest_that_is_in_place_despite_an_error_misses_no_write(recovers, monkeypatch):
-    writer = Writer(appendfsync="always")
+def test_a_manifest_that_is_in_place_despite_an_error_misses_no_write(recovers, policy, monkeypatch):
+    writer = Writer(appendfsync=policy)
     folder = writer.single.node.persistence.aof.folder
     write = folder.write_rewritten
 
     def fail_at_the_end(manifest):
         write(manifest)
-        if writer.count == 1:
-            raise OSError(5, "Input/output error")
+        raise OSError(5, "Input/output error")
 
     monkeypatch.setattr(folder, "write_rewritten", fail_at_the_end)
     writer.raw.send(b"BGREWRITEAOF\r\n", wait_ms=300)
     assert writer.rewriter.is_installing
-    writer.write()
+    if policy == "always":
+        assert writer.raw.send(b"RPUSH l 0\r\n").startswith(b"-MISCONF")
+    else:
+        writer.write()
     if recovers:
-        writer.write_until(writer.is_idle)
-    assert writer.restarted_count(0) == writer.count
+        monkeypatch.undo()
+        writer.raw.take(1500)
+        assert writer.is_idle()
+        writer.write()
+    assert writer.restarted_count(0 if policy == "always" else None) == writer.count
+
+
+@pytest.mark.parametrize("policy", ["always", "everysec"])
+def test_many_writes_since_the_fork_are_copied_before_the_cut(policy, monkeypatch):
+    monkeypatch.setattr(rewrite, "CUT_BYTES_MAX", 100)
+    writer = Writer(appendfsync=policy)
+    end_child = hold_children(writer.single)
+    writer.raw.send(b"BGREWRITEAOF\r\n", wait_ms=5)
+    writer.write_until(lambda: writer.count > 20)
+    next_file = writer.single.node.persistence.aof.next_file
+    assert not next_file.file.size_bytes
+    end_child()
+    writer.single.simulation.run_until(lambda: next_file.file.size_bytes, 1000)
+    assert not writer.rewriter.is_installing
+    writer.write_until(writer.is_idle)
+    assert writer.rewriter.last_ok
+    assert writer.restarted_count() == writer.count
 
 
 @pytest.mark.parametrize("stage", ["is_running", "installing_ms", "is_installing"])
@@ -99,19 +123,14 @@ def test_files_without_a_manifest_are_neither_replayed_nor_overwritten():
     assert {name: writer.disk.contents[name] for name in before} == before
 
 
-def test_a_failed_write_to_the_next_file_fails_only_the_rewrite(monkeypatch):
-    writer, bystanders = rewriting_slowly(), []
-    aof = writer.single.node.persistence.aof
-    drop = aof.drop_increment
-
-    def drop_and_reuse_the_memory():
-        drop()
-        bystanders.append(NextIncrement(None, -1))
-
-    monkeypatch.setattr(aof, "drop_increment", drop_and_reuse_the_memory)
-    writer.disk.errors.fail("ENOSPC", ["file.write"], times=1)
+def test_a_failed_write_to_the_next_file_fails_only_the_rewrite():
+    writer = Writer(appendfsync="no")
+    end_child = hold_children(writer.single)
+    writer.raw.send(b"BGREWRITEAOF\r\n", wait_ms=5)
     writer.write()
-    assert [each.appended_bytes for each in bystanders] == [-1]
-    writer.write_until(writer.is_idle)
+    writer.disk.errors.fail("ENOSPC", ["file.write"], times=1)
+    end_child()
+    writer.raw.take(200)
     assert b"aof_last_bgrewrite_status:err" in writer.raw.send(b"INFO persistence\r\n", wait_ms=5)
+    writer.write()
     assert writer.restarted_count() == writer.count

@@ -2,7 +2,7 @@
 
 import pytest
 
-from starling.cluster.node.persistence.aof import writer as aof
+from starling.cluster.durability import aof_queue
 from starling.protocol.data_state import DataState
 from tests.cluster.node.endpoints import Connection
 from tests.cluster.node.simulated import (
@@ -23,7 +23,7 @@ SETTINGS = {"appendonly": "yes", "save": "", "repl_diskless_sync_delay": "0"}
 
 @pytest.fixture(autouse=True)
 def small_limit(monkeypatch):
-    monkeypatch.setattr(aof, "UNWRITTEN_BYTES_MAX", LIMIT, raising=False)
+    monkeypatch.setattr(aof_queue, "UNWRITTEN_BYTES_MAX", LIMIT)
 
 
 class Pair:

@@ -4,7 +4,7 @@ import shlex
 
 import pytest
 
-from starling.cluster.node.persistence.aof import writer as aof
+from starling.cluster.durability import aof_queue
 from tests.cluster.node.persistence.durable import NOT_STORED, Node
 from tests.cluster.node.simulated import config_set, hold_batches, hold_children, is_error
 
@@ -24,7 +24,7 @@ def hang(node, fault="hanging-fsync"):
     """Returns a client whose write is with the disk."""
     node.host.disk.fault = fault
     writer = send(node, "RPUSH list b")
-    assert node.host.node.persistence.aof.store.is_busy
+    assert node.host.node.persistence.aof.queue.batch
     assert not writer.replies
     return writer
 
@@ -139,7 +139,7 @@ def flood(node):
 
 
 def test_writes_are_postponed_while_too_many_wait(monkeypatch):
-    monkeypatch.setattr(aof, "WAITING_BYTES_MAX", 20_000)
+    monkeypatch.setattr(aof_queue, "WAITING_BYTES_MAX", 20_000)
     node = Node()
     hang(node)
     writers = flood(node)
@@ -157,7 +157,7 @@ def test_writes_are_postponed_while_too_many_wait(monkeypatch):
 
 @pytest.mark.parametrize("event", ["PING", "CLIENT KILL TYPE master", "CLIENT PAUSE 300"])
 def test_a_replica_stops_reading_while_too_many_writes_wait(event, monkeypatch):
-    monkeypatch.setattr(aof, "WAITING_BYTES_MAX", 20_000)
+    monkeypatch.setattr(aof_queue, "WAITING_BYTES_MAX", 20_000)
     node = Node(2, repl_diskless_sync_delay="0")
     replica = node.add_replica()
     replica.disk.fault = "hanging"
@@ -301,8 +301,8 @@ def test_a_rewrite_around_a_batch_loses_and_repeats_nothing(begins_in_flight, en
     assert not clients["RPUSH list b"].replies
     if ends_in_flight:
         end_child()
-        if begins_in_flight:  # Otherwise the batch includes a write to the rewrite's file.
-            await_rewrite(node)
+        node.cluster.run(100)
+        assert node.field("aof_rewrite_in_progress") == "1"  # Its cut waits behind the batch.
     node.host.disk.fault = "fsync-errors" if fails else None
     end_batch()
     for request, length in (("RPUSH list b", 2), ("RPUSH list c", 3)):
@@ -312,7 +312,6 @@ def test_a_rewrite_around_a_batch_loses_and_repeats_nothing(begins_in_flight, en
     if not ends_in_flight:
         end_child()
     await_rewrite(node)
-    meets_fault = fails and ends_in_flight and not begins_in_flight
-    assert node.field("aof_last_bgrewrite_status") == ("err" if meets_fault else "ok")
+    assert node.field("aof_last_bgrewrite_status") == ("err" if fails and ends_in_flight else "ok")
     assert node.client.call("RPUSH", "list", "d") == 4
     assert node.list_after_power_cut() == [b"a", b"b", b"c", b"d"]

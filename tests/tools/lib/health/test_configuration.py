@@ -6,7 +6,7 @@ from hashlib import sha256
 
 import pytest
 
-from starling.cluster.node.persistence.aof import writer as aof
+from starling.cluster.durability import aof_queue
 from starling.tools.lib.health.file_remedies import quoted
 from starling.tools.lib.health.files import file_findings
 from starling.tools.lib.settings.state import DIRECTIVE, FileEntry, FileStatus, NodeSettings
@@ -227,7 +227,7 @@ def test_first_aid_for_full_disks_lasts_and_is_reported_until_it_is_undone(
 
 
 def test_first_aid_for_hanging_disks_lasts_and_the_way_back_restores_write_acks(starling, monkeypatch):
-    monkeypatch.setattr(aof, "WAITING_BYTES_MAX", 1000)
+    monkeypatch.setattr(aof_queue, "WAITING_BYTES_MAX", 1000)
     cluster = Sharing(appendonly="yes", appendfsync="always", cluster_write_acks="auto")
     tool = Console(starling, cluster)
     cluster.run(2000)

@@ -4,7 +4,7 @@ from pathlib import Path
 
 from starling.cluster.durability.start_cases import CASES
 
-PAGE = Path(__file__).parents[4] / "docs/internals/persistence.md"
+PAGE = Path(__file__).parents[3] / "docs/internals/persistence.md"
 
 
 def test_the_page_lists_the_cases_in_order():

@@ -1,0 +1,6 @@
+cimport cython
+
+
+@cython.locals(name=str, is_paused=cython.bint, has_acks=cython.bint)
+cpdef object policy_of(dict settings, bint has_child)
+cpdef bint delays_replies(object policy) except -1
