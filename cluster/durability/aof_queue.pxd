@@ -21,6 +21,7 @@ cdef class AofQueue:
     cdef readonly bytearray batch
     cdef readonly bint has_base, lacks_acknowledged
     cdef public bint is_sync_wanted, is_cut_wanted
+    cdef public long long limit_bytes
     cdef AofBuffer _aof_buffer
     cdef bint _is_backing_off
     cdef long long _retry_ms, _failed_bytes, _synced_ms
@@ -30,7 +31,10 @@ cdef class AofQueue:
     cpdef object next_job(self, object policy, bint has_file, bint force)
     @cython.locals(aof_buffer=AofBuffer)
     cpdef begin(self, object job, Mark target, bint takes_buffer)
+    @cython.locals(is_waiting=cython.bint)
     cpdef bint is_full(self) except -1
+    @cython.locals(aof_buffer=AofBuffer)
+    cpdef bint is_at_limit(self) except -1
     @cython.locals(aof_buffer=AofBuffer)
     cpdef tuple wrote(self, Mark mark, object policy)
     @cython.locals(mark=Mark)

@@ -97,6 +97,8 @@ class AofQueue:
         self.lacks_acknowledged = False
         """Whether a write has failed whose reply had not waited for it. The policy may have changed since."""
         self.last_failure = ""
+        self.limit_bytes = -1
+        """Writes beyond this position could use up the disk space for a rewrite (disk_space.py)."""
         self._is_backing_off = False
         self._retry_ms = self._failed_bytes = 0
         self._synced_ms = now_ms
@@ -145,7 +147,13 @@ class AofQueue:
             aof_buffer.storing_bytes, aof_buffer.submitted_bytes = len(self.batch), target.end_bytes
 
     def is_full(self) -> bool:
-        return self.batch is not None and len(self._aof_buffer.pending) > WAITING_BYTES_MAX
+        """Whether the node must take no further write for now."""
+        is_waiting = self.batch is not None and len(self._aof_buffer.pending) > WAITING_BYTES_MAX
+        return is_waiting or self.is_at_limit()
+
+    def is_at_limit(self) -> bool:
+        aof_buffer = self._aof_buffer
+        return 0 <= self.limit_bytes < aof_buffer.submitted_bytes + len(aof_buffer.pending)
 
     def tick(self, policy: Policy, now_ms: int) -> bool:
         """Ends the waits that are over. Returns whether a write must no longer wait for a slow fsync."""
@@ -252,7 +260,7 @@ class AofQueue:
         self._end_job()
         self._aof_buffer.submitted_bytes = self._aof_buffer.appended_bytes
         self._aof_buffer.pending.clear()
-        self.is_cut_wanted = self._is_backing_off = False
+        self.is_cut_wanted, self._is_backing_off, self.limit_bytes = False, False, -1
         return CLOSE_FILES, PUBLISH_ERROR, RELEASE
 
     def _end_job(self) -> None:

@@ -406,6 +406,7 @@ class ServerNode:
         checks: Steps = {
             "active defrag": self.defrag.tick,
             "AOF fsync": files.aof.tick,
+            "AOF files": files.aof_watch.tick,
             "stuck scripts": self.stuck_scripts.tick,
             "health": self.health.tick,
         }

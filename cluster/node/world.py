@@ -171,6 +171,11 @@ class AppendFile(Protocol):
     def read(self, start: int, size_bytes: int) -> bytes:
         """Returns up to so many bytes. Raises OSError."""
 
+    def is_at(self, directory: str, name: str, size_bytes: int) -> bool:
+        """Returns whether a process that starts in `directory` would find this file as `name`, with at least
+        this size. If `directory` has been moved away, that start fails instead. Raises OSError.
+        """
+
     def hold(self) -> Callable[[], None]:
         """Keeps the file usable for a thread, even after close(), until the returned function is called."""
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import posixpath
 import threading
 from collections.abc import Callable
 
@@ -59,6 +60,14 @@ class OsAppendFile:
 
     def read(self, start: int, size_bytes: int) -> bytes:
         return self._calls.pread(self._descriptor, size_bytes, start)
+
+    def is_at(self, directory: str, name: str, size_bytes: int) -> bool:
+        own = self._calls.stat(self._descriptor)
+        path = posixpath.join(directory, name) if os.access(directory, os.X_OK) else name
+        try:
+            return os.path.samestat(own, self._calls.stat(path)) and own.st_size >= size_bytes
+        except (FileNotFoundError, NotADirectoryError):
+            return False
 
     def hold(self) -> Callable[[], None]:
         self._begin_sync()

@@ -8,6 +8,7 @@ from typing import Protocol
 from starling.cluster.engine.engine import Engine
 from starling.cluster.node.persistence.aof.rewrite import AofRewriter
 from starling.cluster.node.persistence.aof.synced_end import SyncedEnd
+from starling.cluster.node.persistence.aof.watch import AofWatch
 from starling.cluster.node.persistence.aof.writer import AofHost, AofWriter
 from starling.cluster.node.persistence.directory.claims import FileClaims
 from starling.cluster.node.persistence.loading import Loading
@@ -55,6 +56,7 @@ class Persistence:
             claims,
         )
         self.aof_rewriter: AofRewriter = AofRewriter(world, log, server, self.aof, self.rdb)
+        self.aof_watch = AofWatch(world, log, server, self.aof, self.aof_rewriter, claims)
         self.data_set = DataSet(
             world, log, server, engine, self.rdb, self.aof, self.aof_rewriter, self.loading, claims
         )

@@ -122,6 +122,10 @@ class SimFileCalls:
         times = {"st_ctime_ns": inode.changed_ns if isinstance(inode, File) else 0}
         return os.stat_result((mode | 0o600, 0, 0, links, 0, 0, size, 0, 0, 0), times)
 
+    def is_at(self, descriptor: int, name: str, size_bytes: int) -> bool:
+        file = self._file(descriptor)
+        return self._tree.find(name) is file and len(file.data) >= size_bytes
+
     def rename(self, old: str, new: str) -> None:
         self._scheduler.use_disk("change")
         inode, replaced = self._find(old), self._tree.find(new)

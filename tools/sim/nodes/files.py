@@ -64,6 +64,9 @@ class SimAppendFile(OsAppendFile):
         self._scheduler, self._files = scheduler, files
         self._wait_for_store: Wait | None = None
 
+    def is_at(self, directory: str, name: str, size_bytes: int) -> bool:  # noqa: ARG002 - there is only one
+        return self._files.calls.is_at(self._descriptor, name, size_bytes)
+
     def store_soon(
         self,
         data: bytearray,

@@ -44,6 +44,7 @@ class _Rewrite:
     """The manifest to install."""
     dir: str
     gaps_at_fork: int
+    memory_bytes: int
     child: Child | None = None
 
 
@@ -62,7 +63,7 @@ class AofRewriter:
         self._queue, self._installer = aof.queue, aof.installer
         self._rewrite: _Rewrite | None = None
         self._began_ms = self._child_ended_ms = 0
-        self._repaired_gaps = 0
+        self._repaired_gaps = self._base_memory_bytes = 0
         self._limited_until_ms = 0
         self.is_scheduled = False
         self.base_bytes = 0
@@ -111,6 +112,10 @@ class AofRewriter:
             and aof.syncs_every_write
             and not (self.has_gaps or self._queue.lacks_acknowledged)
         )
+
+    def next_base_bytes(self) -> int:
+        """Estimates the size of a new base file. New keys seldom take more space there than in memory."""
+        return self.base_bytes + max(0, self._server.memory.used_bytes() - self._base_memory_bytes)
 
     # Startup
 
@@ -205,6 +210,11 @@ class AofRewriter:
                 self._aof.wait_for_base()
                 self.is_scheduled = True
 
+    def replace_lost_files(self, reason: str) -> None:
+        self._cancel()
+        self._folder.is_lost = self.is_scheduled = True
+        self._aof.give_up(reason)
+
     def dir_changed(self) -> None:
         """Starts a running rewrite again, because its base file would stay in the old directory."""
         before, self._dir = self._dir, self._options.dir
@@ -261,12 +271,14 @@ class AofRewriter:
     def start(self) -> str | None:
         """Forks the rewrite child. Returns an error message on failure."""
         self.is_scheduled = False
+        self._folder.take_over()
         manifest = self._folder.next_manifest()
         base = manifest.set_base(self._folder.prefix, is_rdb=self._options.aof_use_rdb_preamble)
         if self._queue.state is not OFF:
             manifest.add_increment(self._folder.prefix)
         manifest.retire_increments(keep_last=self._queue.state is not OFF)
-        rewrite = _Rewrite(manifest, self._options.dir, self._server.aof_buffer.gaps)
+        server = self._server
+        rewrite = _Rewrite(manifest, self._options.dir, server.aof_buffer.gaps, server.memory.used_bytes())
         progress = self._rdb.track_child()
 
         def ended(failure: str) -> None:
@@ -344,7 +356,7 @@ class AofRewriter:
 
     def _installed(self, rewrite: _Rewrite) -> None:
         """Deletes the files that the new manifest has replaced."""
-        self._repaired_gaps = rewrite.gaps_at_fork
+        self._repaired_gaps, self._base_memory_bytes = rewrite.gaps_at_fork, rewrite.memory_bytes
         self.last_ok = True
         self.failures = self._failed_attempts = 0
         self._limited_until_ms = 0
@@ -367,7 +379,8 @@ class AofRewriter:
         self.last_ok, self._last_error = False, error
         self._failed_attempts += 1
         self._aof.backlog.free_disk()
-        self._aof.base_failed(error)
+        if self._queue.lacks_base:
+            self._aof.give_up(error)
         if self._failed_attempts < FAILURES_BEFORE_LIMIT:
             return
         if self._queue.lacks_base and (self._options.cluster_enabled or self._queue.state is DROPPED):

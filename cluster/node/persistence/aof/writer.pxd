@@ -26,7 +26,7 @@ cdef class AofWriter:
     cdef Replication _replication
     cdef AofBuffer _aof_buffer
     cdef LoopStatistics _loop
-    cdef OsAppendFile _file  # The simulator's files extend this class.
+    cdef readonly OsAppendFile file  # The simulator's files extend this class.
     cdef Mark _unstarted
     cdef object _faults, _world, _host, _bound_job_ended
     cdef dict _settings

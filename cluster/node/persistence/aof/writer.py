@@ -93,9 +93,9 @@ class AofWriter:
         self.annotations = PositionAnnotations(server, self.backlog)
         self.ack_log = AckLog(world, server.options.cluster_config_file)
         self.saved_writes = SavedWrites(world, server.core, server) if server.core else None
-        self._file: AppendFile | None = None
+        self.file: AppendFile | None = None
         self.next_file: NextFile | None = None
-        self._file_start = self._began_ns = self.size_bytes = self.delayed_syncs = 0
+        self.file_start = self._began_ns = self.size_bytes = self.delayed_syncs = 0
         self._unstarted: Mark | None = None
         """The target of a job that has taken its batch, and waits for `is_layout_saved`."""
         self._is_blocking, self._has_error, self._bound_job_ended = False, False, self._job_ended
@@ -107,7 +107,7 @@ class AofWriter:
         )
 
     def record_ids(self) -> None:
-        if self._file is not None:
+        if self.file is not None:
             self.annotations.append_if_id_changed()
 
     def stream_rewound(self) -> None:
@@ -133,8 +133,8 @@ class AofWriter:
         self._log("notice", f"{'Creating' if is_new else 'Opening'} AOF incr file {name} on server start")
         self.installer.remove_temporary()
         self.annotations.file_begins()
-        self._file, self._file_start = file, self._aof_buffer.appended_bytes - file.size_bytes
-        self.backlog.add_file(self._file_start)
+        self.file, self.file_start = file, self._aof_buffer.appended_bytes - file.size_bytes
+        self.backlog.add_file(self.file_start)
         self._carry_out(self.queue.synced(Event.OPEN, Mark(self._aof_buffer.appended_bytes, 0, -1, 0)))
         self.recompute_size()
 
@@ -147,14 +147,16 @@ class AofWriter:
         """Enables the AOF without a base file, as after CONFIG SET appendonly yes."""
         self._carry_out(self.queue.restart(Event.ENABLE), Mark(self._aof_buffer.appended_bytes, 0, -1, 0))
 
-    def base_failed(self, error: str) -> None:
-        """Without a first base file, nothing is stored. So `always` refuses writes until there is one."""
-        if self.queue.lacks_base and delays_replies(self.policy()):
-            self._carry_out(self.queue.restart(Event.GIVE_UP, error))
+    def give_up(self, reason: str) -> None:
+        """Without a base file, nothing is stored. So `always` refuses writes until there is one."""
+        if delays_replies(self.policy()):
+            self._carry_out(self.queue.restart(Event.GIVE_UP, reason))
+        else:
+            self.wait_for_base()
 
     def flush_and_sync(self) -> None:
         """Writes the AOF buffer and waits for an fsync, as at shutdown. A failure is only logged."""
-        if self._file is None:
+        if self.file is None:
             return
         self.annotations.append()
         self.flush(force=True)
@@ -173,7 +175,7 @@ class AofWriter:
     def stop(self) -> None:
         """Writes and closes the file, and leaves its last fsync to a thread."""
         is_enabled = self._server.options.appendonly
-        if self._file is not None:
+        if self.file is not None:
             if is_enabled:  # Turning the AOF off must work on a disk that takes no write.
                 self.annotations.append()
             self._flush_within(_BRIEF_WAIT_MS)
@@ -191,7 +193,7 @@ class AofWriter:
     def _files(self) -> list[AppendFile]:
         """Returns the files that a restart may load."""
         next_file = self.next_file.file if self.next_file is not None and self.installer.is_busy else None
-        return [each for each in dict.fromkeys((self._file, next_file)) if each is not None]
+        return [each for each in dict.fromkeys((self.file, next_file)) if each is not None]
 
     def _close(self, file: AppendFile, *, syncs: bool) -> None:
         if syncs and self.queue.stored.end_bytes < self.queue.written.end_bytes:
@@ -205,7 +207,7 @@ class AofWriter:
     def _close_files(self) -> None:
         for file in self._files():
             self._close(file, syncs=True)
-        self._file = self._unstarted = None
+        self.file = self._unstarted = None
         self.annotations.stop()
         self.backlog.close()
         self._replication.synced_offset = -1
@@ -219,14 +221,14 @@ class AofWriter:
         """
         self._world.files.remove(self.folder.path(self.folder.temporary))
         file = self._open(self.folder.temporary)
-        if self._file is None:
+        if self.file is None:
             self.flush()  # The base file will have the writes so far.
             self.annotations.files_match_memory()
-            self._file, self._file_start = file, self._aof_buffer.appended_bytes
+            self.file, self.file_start = file, self._aof_buffer.appended_bytes
         else:
             self.annotations.rewrite_begins()
         start = self._aof_buffer.appended_bytes
-        self.next_file = NextFile(file, self._file, self._file_start, start, start, manifest, done)
+        self.next_file = NextFile(file, self.file, self.file_start, start, start, manifest, done)
         self._log("notice", f"Creating AOF incr file {self.folder.temporary} on background rewrite")
         seed = self.annotations.crc
         if self._aof_buffer.has_timestamps:
@@ -243,7 +245,7 @@ class AofWriter:
         if next_file is None:
             return
         if failure:
-            if next_file.file is self._file:
+            if next_file.file is self.file:
                 self.wait_for_base()
             next_file.file.close()
             self.installer.remove_temporary()
@@ -276,7 +278,7 @@ class AofWriter:
         except RESOURCE_ERRORS as error:
             ended(error_text(error))
         else:
-            if next_file.file is self._file and batch is None:
+            if next_file.file is self.file and batch is None:
                 self.queue.skip_to(next_file.end)
             self.installer.install(
                 next_file.manifest, prepare, ended, in_doubt, next_file.file, next_file.source
@@ -291,7 +293,7 @@ class AofWriter:
             self.annotations.rewrite_installed()
             if had_base:  # After a power cut, a replica may need the end of a retained file.
                 self._close(next_file.source, syncs=bool(self.folder.retained))
-            self._file, self._file_start, target = next_file.file, next_file.start, queue.target
+            self.file, self.file_start, target = next_file.file, next_file.start, queue.target
             queue.skip_to(next_file.end)
             queue.is_sync_wanted = True
             self._server.record_latency("aof-rename", self._server.clock.stopwatch_ns() - self._began_ns)
@@ -326,12 +328,12 @@ class AofWriter:
 
     def _await_batch(self, timeout_ms: int | None) -> None:
         self._start_if_current(self.queue.target)
-        if self.queue.batch is not None and self._file is not None:
-            (self.installer.wait if self.queue.job is CUT else self._file.await_store)(timeout_ms)
+        if self.queue.batch is not None and self.file is not None:
+            (self.installer.wait if self.queue.job is CUT else self.file.await_store)(timeout_ms)
 
     def _run_jobs(self, force: bool) -> None:
         queue, policy = self.queue, self.policy()
-        while (job := queue.next_job(policy, self._file is not None, force)) is not IDLE:
+        while (job := queue.next_job(policy, self.file is not None, force)) is not IDLE:
             if job is ABANDON:
                 reason = self._aof_buffer.error
                 self._log(
@@ -353,7 +355,7 @@ class AofWriter:
         try:
             if job is CUT:
                 annotations.append_if_id_changed()  # The older files will be deleted with their positions.
-            if aof_buffer.pending and self._file is not None:
+            if aof_buffer.pending and self.file is not None:
                 annotations.end_batch()
             mark = Mark(
                 aof_buffer.submitted_bytes + len(aof_buffer.pending),
@@ -383,7 +385,7 @@ class AofWriter:
 
     def _write(self, mark: Mark, policy: Policy) -> None:
         """Raises OSError."""
-        aof_buffer, file, next_file = self._aof_buffer, self._file, self.next_file
+        aof_buffer, file, next_file = self._aof_buffer, self.file, self.next_file
         if self.queue.job is CUT and next_file is not None:
             next_file.extend(aof_buffer.submitted_bytes, aof_buffer.pending)
             file = None if file is next_file.file else file
@@ -396,13 +398,13 @@ class AofWriter:
             self._carry_out(effects, mark)
 
     def _written(self, size_bytes: int) -> None:
-        if self._file is not None:
+        if self.file is not None:
             self.size_bytes += size_bytes
             if self.saved_writes is not None:
                 self.saved_writes.written()
 
     def _start_if_current(self, target: Mark) -> None:
-        file, batch = self._file, self.queue.batch
+        file, batch = self.file, self.queue.batch
         if target is not self._unstarted or file is None:
             return
         self._unstarted = None
@@ -418,7 +420,7 @@ class AofWriter:
             self._job_failed(error_text(error), in_fsync=False)
 
     def _start_sync(self) -> None:
-        assert self._file is not None
+        assert self.file is not None
         target, self._began_ns = self.queue.written, self._server.clock.stopwatch_ns()
         self.queue.begin(SYNC, target, takes_buffer=False)
 
@@ -426,7 +428,7 @@ class AofWriter:
             if self.queue.target is target and self.queue.job is SYNC:
                 self._job_ended(OSError(failure) if failure else None, is_written=True)
 
-        _sync_soon(self._file, ended)
+        _sync_soon(self.file, ended)
 
     def _job_ended(self, error: Exception | None, is_written: bool) -> None:
         """Called by the event loop when a thread has stored a batch, or fsynced the file."""
@@ -524,7 +526,7 @@ class AofWriter:
     def tick(self) -> None:
         """Retries failed or postponed writes, and starts the `everysec` fsync. Called ten times a second."""
         queue, aof_buffer = self.queue, self._aof_buffer
-        if self._file is None:
+        if self.file is None:
             return
         self.record_ids()
         self.backlog.trim()
@@ -545,6 +547,13 @@ class AofWriter:
         if not self._aof_buffer.error and self._aof_buffer.stored_bytes < self._aof_buffer.appended_bytes:
             self.queue.is_sync_wanted = True
             self.flush()
+
+    def limit_writes(self, size_bytes: int | None) -> None:
+        """Postpones the writes beyond so many further bytes until the next call."""
+        was_at_limit = self.queue.is_at_limit()
+        self.queue.limit_bytes = -1 if size_bytes is None else self._aof_buffer.appended_bytes + size_bytes
+        if was_at_limit:
+            self._report_soon(partial(self._host.disk_advanced, 0, 0))
 
     def recompute_size(self) -> None:
         """Recomputes the total size of the AOF files. Raises OSError."""
@@ -587,7 +596,7 @@ class AofWriter:
         """How long the disk has been working on the running job, or 0. A busy event loop may learn of its
         end much later.
         """
-        if self._file is None or self.queue.job is IDLE or not (self._unstarted or self._file.is_syncing):
+        if self.file is None or self.queue.job is IDLE or not (self._unstarted or self.file.is_syncing):
             return 0
         return (self._server.clock.stopwatch_ns() - self._began_ns) // 1_000_000
 

@@ -43,6 +43,8 @@ class AofFolder:
         """Whether the files may have writes that memory lacks, so that a new AOF must not delete them."""
         self.is_outdated = False
         """Whether this node has changed its data, or begun a new AOF, since it left the files unloaded."""
+        self.is_lost = False
+        """Whether the files have been deleted, replaced or hidden while they were in use."""
         self._deleting: list[AofFile] = []
         self._log = log
         self._options = options
@@ -62,7 +64,7 @@ class AofFolder:
         return f"{self._options.appenddirname}/{name}"
 
     @property
-    def _manifest_path(self) -> str:
+    def manifest_path(self) -> str:
         return self.path(f"{self.prefix}.manifest")
 
     def exists_in(self, directory: str) -> bool:
@@ -71,7 +73,7 @@ class AofFolder:
 
     def read_manifest(self) -> None:
         """Reads the manifest, if there is one. Raises AofFolderError or OSError."""
-        data = self.files.read(self._manifest_path)
+        data = self.files.read(self.manifest_path)
         if data is not None:
             self.manifest = self._parsed(data)
             self._correct_base_suffix()
@@ -130,6 +132,23 @@ class AofFolder:
         """Creates the directory unless it exists. Its first manifest makes it durable. Raises OSError."""
         self.files.make_folder(self._options.appenddirname, durable=False)
 
+    def take_over(self) -> None:
+        """Prepares a new AOF in the place of a lost one. A whole AOF that is there now will be kept, because
+        it may be a backup. A failure shows again when the rewrite creates its files.
+        """
+        if not self.is_lost:
+            return
+        with contextlib.suppress(*RESOURCE_ERRORS, AofFolderError):
+            self.files.enter(self._options.dir)  # The name may stand for another directory by now.
+            ours = self.manifest
+            self.read_manifest()
+            found = self.manifest
+            found.base_sequence = max(found.base_sequence, ours.base_sequence)
+            found.increment_sequence = max(found.increment_sequence, ours.increment_sequence)
+            self.must_keep = all(
+                self.files.size_bytes(self.path(each.name)) is not None for each in found.files
+            )
+
     def next_manifest(self) -> Manifest:
         """Returns the manifest to add a base file to. It omits unloaded files, so they are never deleted."""
         manifest = self.manifest.copy()
@@ -140,10 +159,10 @@ class AofFolder:
         if self.must_keep:
             self._log(
                 "warning",
-                f"The previous AOF files are kept, and listed in the last {self._manifest_path}.kept-*. "
+                f"The previous AOF files are kept, and listed in the last {self.manifest_path}.kept-*. "
                 "Delete them if you do not need them.",
             )
-        self.manifest, self.must_keep = manifest, False
+        self.manifest, self.must_keep, self.is_lost = manifest, False, False
 
     def sync(self) -> None:
         """Fsyncs the directory, as a killed process may not have after a new manifest. Raises OSError."""
@@ -172,20 +191,20 @@ class AofFolder:
             self.size_bytes(each)  # A missing file must not be listed.
             self.sync()
         if self.must_keep:
-            self.files.write_atomically(kept_name(self.files, self._manifest_path), self.manifest.encode())
+            self.files.write_atomically(kept_name(self.files, self.manifest_path), self.manifest.encode())
         self._write(manifest)
 
     def may_have(self, manifest: Manifest) -> bool:
         """Returns whether a manifest may be in place although writing it has failed."""
         try:
-            return self.files.read(self._manifest_path) == manifest.encode()
+            return self.files.read(self.manifest_path) == manifest.encode()
         except RESOURCE_ERRORS:
             return True
 
     def _write(self, manifest: Manifest) -> None:
-        if self.files.size_bytes(self._manifest_path) is None:
+        if self.files.size_bytes(self.manifest_path) is None:
             self.files.sync_folder(".")
-        self.files.write_atomically(self._manifest_path, manifest.encode())
+        self.files.write_atomically(self.manifest_path, manifest.encode())
 
     def size_bytes(self, file: AofFile) -> int:
         """Returns the size of an AOF file. Raises OSError, including FileNotFoundError."""

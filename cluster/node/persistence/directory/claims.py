@@ -191,6 +191,10 @@ class FileClaims:
             with suppress(*RESOURCE_ERRORS):  # The node has only visited it, as for a backup.
                 self._files.remove(f"{before}/{self._owner_name}")
 
+    @property
+    def is_aof_here(self) -> bool:
+        return self._aof_dir == self._dir
+
     def aof_rewritten(self, directory: str) -> None:
         """Called when a rewrite has been installed. If the AOF has moved, both directories record that."""
         before, self._aof_dir = self._aof_dir, directory
