@@ -15,6 +15,8 @@ BLOCK_BYTES = (64 << 10) - 64
 """With its header, a block fills the allocator's largest size class. Any larger one takes an extra page."""
 BLOCK_OVERHEAD_SHARE = 256
 """A block needs at most this fraction of its size in addition."""
+_COPIED_BYTES_MIN = 1 << 20
+"""So much of a value's end is always copied. A block must not keep a mere socket read alive."""
 
 
 class Backlog:
@@ -30,7 +32,7 @@ class Backlog:
         """`first_offset` is the replication offset of the oldest byte kept, and `next_offset` that of the
         next byte to be appended.
         """
-        self._blocks: deque[bytes] = deque()
+        self._blocks: deque[bytes | memoryview] = deque()
         self._last = bytearray()
         self._blocks_offset, self._block_bytes = next_offset, BLOCK_BYTES
 
@@ -41,7 +43,10 @@ class Backlog:
         self.next_offset += len(data)
         start, end = 0, self._block_bytes - len(self._last)
         while end <= len(data):
-            self._blocks.append(b"".join((self._last, memoryview(data)[start:end])))
+            # Blocks beyond `size_bytes` go once the replicas have them, so they can refer to a huge value.
+            is_surplus = start > 0 and len(data) - end >= max(self.size_bytes, _COPIED_BYTES_MIN)
+            part = memoryview(data)[start:end]
+            self._blocks.append(part if is_surplus else b"".join((self._last, part)))
             self._last = bytearray()
             start, end = end, end + self._block_bytes
         if start:  # This reserves a whole block, which would otherwise be copied each time it grows.
@@ -70,7 +75,7 @@ class Backlog:
         if start >= 0:
             return joined(self._last, start, len(self._last), b"", 0)
         start = offset - self._blocks_offset
-        return self._blocks[start // self._block_bytes][start % self._block_bytes :]
+        return bytes(self._blocks[start // self._block_bytes][start % self._block_bytes :])
 
     def since(self, offset: int) -> bytes:
         """Returns all stream bytes from `offset` on. `offset` must still be in the backlog."""

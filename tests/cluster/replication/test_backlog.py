@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import sys
+import tracemalloc
 from unittest.mock import patch
 
 from hypothesis import given
@@ -33,3 +35,20 @@ def test_a_full_block_is_returned_without_copying() -> None:
     backlog.append(b"x" * (BLOCK_BYTES + 5))
     assert backlog.read_block(1) is backlog.read_block(1)
     assert backlog.read_block(1 + BLOCK_BYTES) == b"xxxxx"
+
+
+def test_a_huge_value_is_not_copied_and_not_kept_alive_by_its_tail() -> None:
+    backlog, value = Backlog(1 << 20, 1), bytes(range(251)) * 40_000
+    backlog.append(b"head")
+    references = sys.getrefcount(value)
+    tracemalloc.start()
+    try:
+        backlog.append(value)
+        assert tracemalloc.get_traced_memory()[1] < len(value) // 4
+    finally:
+        tracemalloc.stop()
+    assert type(backlog.read_block(3 * BLOCK_BYTES)) is bytes
+    assert backlog.since(1) == b"head" + value
+    backlog.trim(backlog.next_offset)
+    assert sys.getrefcount(value) == references
+    assert backlog.since(backlog.first_offset) == value[-(1 << 20) :]
