@@ -3,6 +3,7 @@ cimport cython
 from starling.cluster.engine.command_table cimport CommandEntry, common_slot
 from starling.cluster.server.server cimport Server
 from starling.cluster.session.session cimport Session
+from starling.protocol.resp.large_bulks cimport has_large, is_huge
 
 
 @cython.final
@@ -25,6 +26,7 @@ cpdef object check_slot(Server server, Request request)
 cpdef object check_hand_over(Server server, Request request)
 cpdef object check_restart_verified(Server server, Request request)
 cpdef object check_memory(Server server, Request request)
+cpdef object check_huge_write(Server server, Request request)
 cpdef object limit_tracking_table(Server server, Request request)
 cpdef object check_disk_errors(Server server, Request request)
 cdef bint _may_write(Request request) except -1

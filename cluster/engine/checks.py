@@ -23,12 +23,15 @@ from starling.cluster.session.session import NO_KEYS, SCRIPT_ADDRESS, SEVERAL_SL
 from starling.cluster.spec.errors import LOADING, CommandError
 from starling.protocol.data_state import DAMAGED, DISCARDED, DataState
 from starling.protocol.gossip import slotset
+from starling.protocol.resp.large_bulks import has_large, is_huge
 from starling.protocol.resp.types import LATER, ErrorReply, Reply
 
 PASS: Final = None
 """A pre-execution check returns this to let the request proceed."""
 
 OOM: Final = b"OOM command not allowed when used memory > 'maxmemory'."
+
+TOO_LARGE: Final = ErrorReply(b"OOM command not allowed when it would exceed the memory limit of the cgroup.")
 
 READ_ONLY: Final = ErrorReply(b"READONLY You can't write against a read only replica.")
 
@@ -325,6 +328,23 @@ def check_memory(server: Server, request: Request) -> Reply:
     return PASS
 
 
+def check_huge_write(server: Server, request: Request) -> Reply:
+    """Refuses a write whose propagation would make the kernel kill this node, or replicas with the same
+    limit. As in Redis, `maxmemory` does not cover these buffers.
+    """
+    if not is_huge(request.argv) or not (request.any("denyoom") or request.any("runs_scripts")):
+        return PASS
+    size_bytes, has_aof = sum(map(len, request.argv)), server.aof_buffer.is_open
+    if request.session.queue is not None:
+        size_bytes += request.session.queued_bytes
+    # The extra quarter is for the file's pages that the kernel has yet to write back.
+    needed_bytes = size_bytes + size_bytes // 4 if has_aof else 0
+    # A replica holds the encoded command beside its arguments, and so do we if those are small.
+    if server.replication.feeds_anyone() or (has_aof and not has_large(request.argv)):
+        needed_bytes += size_bytes
+    return PASS if not needed_bytes or server.host.has_free_memory(needed_bytes) else TOO_LARGE
+
+
 def limit_tracking_table(server: Server, request: Request) -> Reply:  # noqa: ARG001 - the signature of a Check
     """Trims the client tracking table to `tracking-table-max-keys`. Never rejects a request."""
     server.tracking.shrink(server.options.tracking_table_max_keys)
@@ -540,6 +560,7 @@ CHECKS: tuple[Check, ...] = (
     check_slot,
     check_redirect,
     check_restart_verified,
+    check_huge_write,
     check_memory,
     limit_tracking_table,
     check_disk_errors,

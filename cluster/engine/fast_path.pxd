@@ -8,6 +8,7 @@ from starling.cluster.server.server cimport Server
 from starling.cluster.session.acl.user cimport User
 from starling.cluster.session.session cimport Session
 from starling.protocol.keyslot cimport key_slot
+from starling.protocol.resp.large_bulks cimport is_huge
 
 cdef int _NO_KEYS, _SEVERAL_SLOTS
 cdef object _NORMAL

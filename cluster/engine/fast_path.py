@@ -12,6 +12,7 @@ from starling.cluster.engine.split_reads import is_split_read, serves_all
 from starling.cluster.server.server import Server
 from starling.cluster.session.session import NO_KEYS, SEVERAL_SLOTS, Kind, Session
 from starling.protocol.keyslot import key_slot
+from starling.protocol.resp.large_bulks import is_huge
 
 _NO_KEYS, _SEVERAL_SLOTS, _NORMAL = NO_KEYS, SEVERAL_SLOTS, Kind.NORMAL
 """C constants in the compiled build."""
@@ -33,7 +34,7 @@ class FastPath:
         if not _is_plain(session) or self._server.in_transfer:
             return False
         if not entry.only_reads or session.queue is not None:
-            if not self.allows_writes():
+            if not self.allows_writes() or is_huge(argv):
                 return False
         elif not (self.allows_reads() and (self._replication.primary is None or self._reads_here(session))):
             return False

@@ -20,6 +20,7 @@ from starling.cluster.node.lifecycle.shutdown import Shutdown
 from starling.cluster.node.migration.atomic import handshake
 from starling.cluster.node.migration.keys.migrate import Transfers
 from starling.cluster.node.monitoring.info import NodeInfo
+from starling.cluster.node.os.cgroup import fits_cgroup
 from starling.cluster.node.persistence.parts import Persistence
 from starling.cluster.node.replication.failover import CoordinatedFailover
 from starling.cluster.node.replication.replicas import ReplicaLinks
@@ -148,6 +149,9 @@ class NodeEngineHost:
 
     def allocated(self, *, force: bool = False) -> Allocated:
         return self._world.allocated(force=force)
+
+    def has_free_memory(self, size_bytes: int) -> bool:
+        return fits_cgroup(self._world.files, size_bytes)
 
     def release_memory(self) -> None:
         self._world.release_memory()

@@ -111,6 +111,9 @@ class Host(Protocol):
     def allocated(self, *, force: bool = False) -> Allocated:
         """Measures Python's and malloc's memory for `used_memory`, possibly cached unless `force` is set."""
 
+    def has_free_memory(self, size_bytes: int) -> bool:
+        """Returns whether this much more memory would stay within the limit of the process's cgroup."""
+
     def release_memory(self) -> None:
         """Returns freed memory to the operating system."""
 

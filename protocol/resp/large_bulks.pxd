@@ -1,6 +1,6 @@
 cimport cython
 
-cdef Py_ssize_t _LARGE_BYTES
+cdef Py_ssize_t _LARGE_BYTES, _HUGE_BYTES
 
 cpdef bint is_large(Py_ssize_t size_bytes) noexcept
 
@@ -15,5 +15,7 @@ cdef class References:
 
 
 cpdef bint has_large(list values) except -1
+@cython.locals(size_bytes=Py_ssize_t)
+cpdef bint is_huge(list values) except -1
 @cython.locals(start=Py_ssize_t, index=Py_ssize_t, piece=bytes)
 cpdef list join_small(list pieces)

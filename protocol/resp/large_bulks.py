@@ -9,6 +9,7 @@ from io import BytesIO
 
 LARGE_BYTES = _LARGE_BYTES = 256 << 10
 """The second name is a C constant in the compiled build."""
+_HUGE_BYTES = 4 << 20
 
 
 def is_large(size_bytes: int) -> bool:
@@ -71,6 +72,14 @@ def has_large(values: list[bytes]) -> bool:
         if len(value) >= _LARGE_BYTES:
             return True
     return False
+
+
+def is_huge(values: list[bytes]) -> bool:
+    """Returns whether a request is so large that it should be copied only if there is memory for that."""
+    size_bytes = 0
+    for value in values:
+        size_bytes += len(value)
+    return size_bytes >= _HUGE_BYTES
 
 
 def join_small(pieces: list[bytes]) -> list[bytes]:

@@ -131,6 +131,9 @@ class QuietHost:
     def allocated(self, *, force: bool = False) -> Allocated:
         return self.measure()
 
+    def has_free_memory(self, size_bytes: int) -> bool:
+        return True
+
     def release_memory(self) -> None:
         self.lines.append(("debug", "released memory"))
 
