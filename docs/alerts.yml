@@ -12,7 +12,7 @@ groups:
       - alert: ClusterDown  # some slots are not served, or the node is in a minority partition
         expr: redis_cluster_state == 0
         for: 30s
-        annotations: {findings: no-majority no-successor partitioned slots-unassigned not-joined older-release}
+        annotations: {findings: no-majority no-successor partitioned node-keys-changed keys-without-cluster slots-unassigned not-joined older-release}
       - alert: SlotsNotServed  # also with cluster-require-full-coverage no
         expr: redis_cluster_slots_ok < 16384
         for: 1m

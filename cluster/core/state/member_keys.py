@@ -25,6 +25,8 @@ class MemberKeys:
         """Whether members may run release 2.0, which proves only a hash or a certificate."""
         self.join_keys: tuple[JoinKey, ...] = ()
         """What this node sends to a member that asks for its capabilities."""
+        self.refused_ids: set[str] = set()
+        """The members that have last presented another key than the stored one, and were refused."""
         self._received: dict[bytes, bytes] = {}
         self._text = ""
 
@@ -37,8 +39,15 @@ class MemberKeys:
         self.by_id.update(keys)
         for node_id in removed_ids:
             del self.by_id[node_id]
+            self.refused_ids.discard(node_id)
         self.are_saved, self._text = True, ""
         self._outbox.save()  # A new node gets the keys of all members in a burst.
+
+    def note_verdict(self, node_id: str, *, is_admitted: bool) -> None:
+        if is_admitted:
+            self.refused_ids.discard(node_id)
+        elif self.by_id.get(node_id):
+            self.refused_ids.add(node_id)
 
     def set_old_members(self, *, has_any: bool) -> None:
         self.has_old_members = has_any

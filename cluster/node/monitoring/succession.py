@@ -25,6 +25,8 @@ def succession_fields(server: Server, core: Core, now_ms: int) -> dict[str, str 
         fields["cluster_lost_writes_age_ms"] = now_ms - core.local_copy.lost_writes_ms
     if core.indirect_ids:
         fields["cluster_indirect_ids"] = " ".join(sorted(core.indirect_ids))
+    if core.member_keys.refused_ids:
+        fields["cluster_changed_key_ids"] = " ".join(sorted(core.member_keys.refused_ids))
     if core.is_failing_over or core.voters.are_changing:
         fields["cluster_pending_change"] = "failover" if core.is_failing_over else "voters"
     return fields

@@ -115,6 +115,7 @@ class BusAdmission:
         node_id = self._member_id(applicant.identity)
         stored = self._public_key if node_id == self._core.me.node_id else self._keys.by_id.get(node_id)
         if stored and stored == applicant.public_key:
+            self._keys.note_verdict(node_id, is_admitted=True)
             return ADMITTED
         if (guest := self._guests.get(applicant.credential)) is not None and guest.dialed:
             applicant = applicant._replace(dialed=guest.dialed)  # Its answers come on a link of its own.
@@ -123,6 +124,7 @@ class BusAdmission:
         # A member that is known to be down may never return, so its id must not replace a password for good.
         is_awaited = stored == b"" and not (valid and self._core.peers[node_id].failed)
         verdict = ADMITTED if is_awaited else self._judge_as_client(applicant, valid)
+        self._keys.note_verdict(node_id, is_admitted=verdict == ADMITTED)
         if verdict == ADMITTED:
             self._guests[applicant.credential] = applicant
             self._joins_old_members |= applicant.has_old_members and not self.has_members

@@ -10,6 +10,7 @@ from starling.tools.lib.health import (
     copies,
     indexes,
     links,
+    lost_files,
     nodes,
     outages,
     releases,
@@ -57,8 +58,8 @@ def diagnose(report: ClusterReport) -> list[Finding]:
         # Its view of the other members is outdated, so any further advice could be wrong.
         text = "This process stays out of the cluster, because another one has its node id; see its log"
         return [ID_IN_USE.found([entry], text)]
-    if old := releases.blocking(report):
-        return old
+    if causes := releases.blocking(report) or lost_files.blocking(report):
+        return causes
     rules = _STANDALONE_RULES if report.is_standalone else _RULES
     found = [each for rule in rules for each in rule(report)]
     found = sorted(found + nodes.find_unready(report, found), key=lambda each: -each.severity)

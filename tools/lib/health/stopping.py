@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from starling.tools.lib.client.connection import key_count
 from starling.tools.lib.console.units import counted, first_few
-from starling.tools.lib.health import releases
+from starling.tools.lib.health import lost_files, releases
 from starling.tools.lib.health.autopilot_status import MemberStatus
 from starling.tools.lib.health.copies import is_only_copy
 from starling.tools.lib.health.findings import Finding, Kind, Remedy, Severity, worst
@@ -185,7 +185,8 @@ def missing_facts(report: ClusterReport) -> list[Finding]:
         return [NO_CLUSTER.found([], f"{report.entry} is not a member of a working cluster yet")]
     if missing := SLOT_COUNT - sum(each.slots for each in report.owners):
         text = f"{report.entry} knows no owner for {counted(missing, 'slot')}"
-        if report.status.is_managed or sum(len(each.slots) for each in report.view) in (0, SLOT_COUNT):
+        is_unfixable = report.status.is_managed or lost_files.blocking(report)
+        if is_unfixable or sum(len(each.slots) for each in report.view) in (0, SLOT_COUNT):
             return [NO_CLUSTER.found([], text)]
         return [SLOTS_UNASSIGNED.found([], text, command=f"starling fix {report.entry}")]
     return []
