@@ -48,11 +48,13 @@ class ReplicationStatus:
 @value
 class DataLoaded:
     """Reports, once at startup, the position and state of the data loaded from disk, and how much of
-    `LocalCopy.saved_data` has turned out to be true of it.
+    `LocalCopy.saved_data` has turned out to be true of it. With `lacks_aof`, the node is set up to keep
+    an AOF, but has found neither one nor other data.
     """
 
     data: DataReport
     verified: SavedData | None = None
+    lacks_aof: bool = False
 
 
 @value

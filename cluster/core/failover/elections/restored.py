@@ -36,6 +36,8 @@ class RestoredReplica:
 
     def data_loaded(self, report: DataLoaded) -> None:
         self._local_copy.data_loaded(report.data.state, report.verified)
+        if report.lacks_aof:  # A primary that has never had a replica has no proof that could fail.
+            self._local_copy.note_short_files()
         self._must_probe |= self._local_copy.restored_ms is not None
 
     def member_returned(self, peer: Peer) -> None:

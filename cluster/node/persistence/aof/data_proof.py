@@ -89,7 +89,8 @@ class DataProof:
             verified = SavedData(Coverage.FINAL, loaded.position, saved.source)
         elif saved is not None and state is DataState.RESTORED:
             verified = SavedData(Coverage.PARTIAL, loaded.position)
-        return DataLoaded(replace(loaded, state=state), verified)
+        lacks_aof = self._options.appendonly and state is DataState.EMPTY and file_state is DataState.SUSPECT
+        return DataLoaded(replace(loaded, state=state), verified, lacks_aof)
 
     def _state_of(self, loaded: DataReport, file_state: DataState, saved: SavedData | None) -> DataState:
         position = loaded.position

@@ -3,7 +3,7 @@
 import pytest
 
 from tests.cluster.node.replication.shard import KEY, Shard, put_files
-from tests.cluster.node.simulated import crash_all, info_fields, power_off, start_all
+from tests.cluster.node.simulated import crash_all, formed_cluster, info_fields, power_off, restart, start_all
 
 
 def written(shards=1, **settings):
@@ -69,3 +69,17 @@ def test_power_cuts_lose_nothing():
         power_off(shard.hosts, shard.simulation.random)
         start_all(shard.hosts)
         assert not reports_loss(shard)
+
+
+@pytest.mark.parametrize("has_files", [False, True])
+def test_a_primary_that_has_never_had_a_replica_notices_that_its_aof_is_gone(has_files):
+    cluster = formed_cluster(1, primaries=1, real_defaults=True)
+    (host,) = cluster.hosts
+    cluster.set(KEY, "value")
+    if has_files:
+        host.call("FLUSHALL")
+        restart(host)
+    else:
+        return_empty([host])
+    cluster.until(lambda: host.call("SET", KEY, "served") == b"OK", 10_000)
+    assert ("cluster_lost_writes_age_ms" in info_fields(host.call("CLUSTER", "INFO"))) != has_files
