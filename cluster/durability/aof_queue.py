@@ -147,7 +147,7 @@ class AofQueue:
             aof_buffer.storing_bytes, aof_buffer.submitted_bytes = len(self.batch), target.end_bytes
 
     def is_full(self) -> bool:
-        """Whether the node must take no further write for now."""
+        """Whether the node must postpone further writes."""
         is_waiting = self.batch is not None and len(self._aof_buffer.pending) > WAITING_BYTES_MAX
         return is_waiting or self.is_at_limit()
 

@@ -126,8 +126,8 @@ class ServerNode:
         )
         # The methods are bound directly, because an interpreted wrapper would cost more than they do.
         self.before_requests, self.after_requests = hooks.before_requests, hooks.after_requests
-        self.before_reply, self.disk_advanced = hooks.before_reply, hooks.disk_advanced
-        self.is_layout_saved = hooks.is_layout_saved
+        self.before_reply = hooks.before_reply
+        self.disk_advanced, self.is_layout_saved = hooks.disk_advanced, hooks.is_layout_saved
         self.replica_acked, self.replication_advanced = hooks.replica_acked, hooks.replication_advanced
         self.clients = Clients(self)
         self.failover = CoordinatedFailover(self)
@@ -140,8 +140,7 @@ class ServerNode:
         self.defrag = ActiveDefrag(world, self.log, server, self.engine.when_idle)
         self.stuck_scripts = StuckScripts(self.log, server, self.engine)
         self.cluster = ClusterParts(self, stored, hooks.settled_inputs) if stored else None
-        driver, slow = self.cluster.driver if self.cluster else None, self.write_acks.copies
-        self.health = HealthCheck(world, self.log, server, self.persistence, self.stuck_scripts, driver, slow)
+        self.health = self._build_health_check()
         self.info = self._build_info(process)
         self._apply_stored_state(acl_text)
 
@@ -183,6 +182,12 @@ class ServerNode:
             core=self.core,
             host=self.engine_host,
             started_ms=self.clock.now_ms,
+        )
+
+    def _build_health_check(self) -> HealthCheck:
+        driver, copies = self.cluster.driver if self.cluster else None, self.write_acks.copies
+        return HealthCheck(
+            self.world, self.log, self.server, self.persistence, self.stuck_scripts, driver, copies
         )
 
     def _build_info(self, process: ProcessInfo) -> NodeInfo:

@@ -216,7 +216,8 @@ class OsFiles:
         try:
             yield descriptor
         except OSError as error:
-            error.filename = error.filename or name  # A call on a descriptor names no file.
+            if error.errno and not error.filename:  # A call on a descriptor names no file.
+                error.filename = name
             raise
         finally:
             self.calls.close(descriptor)

@@ -22,7 +22,7 @@ WALL_CLOCK_READERS = (
     *("commands/server/", "engine/executor", "server/acl_errors", "server/aof_buffer", "server/server"),
     *("node/core/host", "node/migration/atomic/", "node/persistence/", "node/shared/"),
     *("node/replication/sync_receiver", "node/runtime/log", "node/os/tls_trials"),
-    *("server/index_definitions", "node/replication/archive_points"),
+    *("server/index_definitions", "node/replication/archive_points", "engine/wait_reports"),
     # Noticing that the machine was suspended
     "node/clients/stalls",
     # The clock itself

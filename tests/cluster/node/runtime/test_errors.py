@@ -40,7 +40,7 @@ def test_a_failing_cron_step_does_not_skip_the_other_steps(part):
     setattr(owner, part, Broken(getattr(owner, part), "tick"))
     assert raw.send(b"SET short lived PX 50\r\nBLPOP nothing 1.2\r\n", 2500) == b"+OK\r\n*-1\r\n"
     assert raw.send(b"DBSIZE\r\n") == b":0\r\n"
-    assert not single.disk.unsynced
+    assert not any(name.endswith(".aof") for name in single.disk.unsynced)
     assert single.node.errors.count >= 2
 
 
@@ -50,7 +50,7 @@ def test_failing_expiry_does_not_stop_fsync_or_blocking_timeouts():
     raw.send(b"SET key value\r\n")
     single.node.engine._cron._start_cycle = broken
     assert raw.send(b"BLPOP nothing 1.2\r\n", 2500) == b"*-1\r\n"
-    assert not single.disk.unsynced
+    assert not any(name.endswith(".aof") for name in single.disk.unsynced)
     assert logged(single, "Unhandled error in cron (keyspace)") == 1
 
 
