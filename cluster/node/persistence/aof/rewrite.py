@@ -64,7 +64,7 @@ class AofRewriter:
         self._rewrite: _Rewrite | None = None
         self._began_ms = self._child_ended_ms = 0
         self._repaired_gaps = self._base_memory_bytes = 0
-        self._limited_until_ms = 0
+        self._failed_ms = 0
         self.is_scheduled = False
         self.base_bytes = 0
         self.last_ok = True
@@ -359,7 +359,6 @@ class AofRewriter:
         self._repaired_gaps, self._base_memory_bytes = rewrite.gaps_at_fork, rewrite.memory_bytes
         self.last_ok = True
         self.failures = self._failed_attempts = 0
-        self._limited_until_ms = 0
         for each in rewrite.manifest.increments:
             renamed = f"the temporary AOF incr file {self._folder.temporary} into {each.name}"
             self._log("notice", f"Successfully renamed {renamed}")
@@ -376,23 +375,28 @@ class AofRewriter:
 
     def _failed(self, error: str) -> None:
         """Records a failed rewrite. From the third failure on, retries back off exponentially."""
-        self.last_ok, self._last_error = False, error
+        self.last_ok, self._last_error, self._failed_ms = False, error, self._world.now_ms()
         self._failed_attempts += 1
         self._aof.backlog.free_disk()
         if self._queue.lacks_base:
             self._aof.give_up(error)
-        if self._failed_attempts < FAILURES_BEFORE_LIMIT:
-            return
-        if self._queue.lacks_base and (self._options.cluster_enabled or self._queue.state is DROPPED):
-            self._limited_until_ms = self._world.now_ms() + URGENT_RETRY_MS
-        else:
-            wait_ms = min(LIMIT_MS_MAX, MINUTE_MS << (self._failed_attempts - FAILURES_BEFORE_LIMIT))
-            self._limited_until_ms = self._world.now_ms() + wait_ms
+        if self._failed_attempts >= FAILURES_BEFORE_LIMIT and not self._is_urgent():
             self._log(
                 "warning",
                 "Background AOF rewrite has repeatedly failed and triggered the limit, will retry in "
-                f"{wait_ms // MINUTE_MS} minutes",
+                f"{self._retry_ms() // MINUTE_MS} minutes",
             )
+
+    def _is_urgent(self) -> bool:
+        is_awaited = self._options.cluster_enabled or self._queue.state is DROPPED or self._folder.is_lost
+        return self._queue.lacks_base and is_awaited
+
+    def _retry_ms(self) -> int:
+        """Returns how long after the last failure the next attempt may start."""
+        if self._failed_attempts < FAILURES_BEFORE_LIMIT:
+            return 0
+        wait_ms = min(LIMIT_MS_MAX, MINUTE_MS << (self._failed_attempts - FAILURES_BEFORE_LIMIT))
+        return URGENT_RETRY_MS if self._is_urgent() else wait_ms
 
     # Cron
 
@@ -415,7 +419,7 @@ class AofRewriter:
         self.is_scheduled |= self._queue.lacks_base and self._rewrite is None
         if not self._queue.has_base and not (self.is_scheduled or self._folder.has_released_files):
             return
-        if self._must_wait() or self._world.now_ms() < self._limited_until_ms:
+        if self._must_wait() or self._world.now_ms() < self._failed_ms + self._retry_ms():
             return
         if self.is_scheduled:
             self.start()

@@ -157,3 +157,15 @@ def test_a_replica_stops_during_the_rewrite():
     assert pair.field("aof_rewrite_in_progress") == "1"
     assert pair.replica.node.shutdown(save=None, now=True, force=False) is None
     assert pair.saved_length() == 1
+
+
+def test_a_long_backoff_of_rewrites_ends_when_the_buffer_is_dropped():
+    pair = Pair()
+    pair.replica.disk.fault = "full"
+    for _ in range(3):
+        pair.replica.call("BGREWRITEAOF")
+        pair.cluster.run(200)
+    assert logged(pair.replica, "will retry in 1 minutes")
+    pair.overflow()
+    pair.replica.disk.fault = None
+    pair.until_rewritten()
