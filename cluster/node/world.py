@@ -179,7 +179,7 @@ class AppendFile(Protocol):
     def hold(self) -> Callable[[], None]:
         """Keeps the file usable for a thread, even after close(), until the returned function is called."""
 
-    def write(self, data: bytes | bytearray | memoryview) -> None:
+    def write(self, data: bytes | bytearray) -> None:
         """Appends data, which survives kill -9 but maybe not a power cut. On OSError, none of it remains."""
 
     def sync(self) -> None:

@@ -73,7 +73,7 @@ class OsAppendFile:
         self._begin_sync()
         return self._end_sync
 
-    def write(self, data: bytes | bytearray | memoryview) -> None:
+    def write(self, data: bytes | bytearray) -> None:
         """Appends data. A partial write is truncated away, so that later data never follows half a record."""
         if self._is_torn:
             self._truncate()
@@ -83,7 +83,7 @@ class OsAppendFile:
             self._write_rest(data, written)
         self.size_bytes += size
 
-    def _write_rest(self, data: bytes | bytearray | memoryview, written: int) -> None:
+    def _write_rest(self, data: bytes | bytearray, written: int) -> None:
         try:
             while written < len(data):
                 count = self._calls.write(self._descriptor, memoryview(data)[written:] if written else data)

@@ -41,15 +41,15 @@ class NextFile:
         """Adds what it lacks of the source up to `start`, and then of `data`. Raises OSError."""
         if self.file is self.source:
             self.end = max(self.end, start)
-        while self.end < start:
-            at = self.end - self.source_start
-            if not (part := self.source.read(at, min(start - self.end, _PART_BYTES))):
+        while self.end < start + len(data):
+            if self.end >= start:  # A view could outlive an error, and keep the buffer from being resized.
+                part = bytes(data[self.end - start : self.end - start + _PART_BYTES])
+            else:
+                part = self.source.read(self.end - self.source_start, min(start - self.end, _PART_BYTES))
+            if not part:
                 raise OSError(errno.EIO, "The current AOF file has been shortened")
             self.file.write(part)
             self.end += len(part)
-        if self.end < start + len(data):
-            self.file.write(memoryview(data)[self.end - start :])
-            self.end = start + len(data)
 
 
 def start_work(world: World, work: Work, done: Done, *files: AppendFile) -> Wait:

@@ -156,7 +156,8 @@ class PositionAnnotations:
     def accept_files(self) -> None:
         """Makes damaged files count as intact from now on."""
         self.is_frozen, self._checked_at = False, -1
-        self.append()
+        if self._aof_buffer.is_open:
+            self.append()
 
     def append_if_id_changed(self) -> None:
         """Records a changed replication id even if no command is written. An offset that only PINGs have

@@ -134,3 +134,19 @@ def test_a_failed_write_to_the_next_file_fails_only_the_rewrite():
     assert b"aof_last_bgrewrite_status:err" in writer.raw.send(b"INFO persistence\r\n", wait_ms=5)
     writer.write()
     assert writer.restarted_count() == writer.count
+
+
+@pytest.mark.parametrize(
+    "commands", [["BGREWRITEAOF"], ["CONFIG SET appendonly no", "CONFIG SET appendonly yes"]]
+)
+def test_a_write_may_fail_during_a_cut(commands):
+    writer = Writer(appendfsync="no")
+    writer.disk.fault, writer.disk.slow_ms = "slow", 40
+    for each in commands:
+        writer.raw.send(each.encode() + b"\r\n", wait_ms=5)
+    writer.write_until(lambda: writer.rewriter.is_installing)
+    writer.disk.errors.fail("ENOSPC", ["file.write"], times=1)
+    writer.write()
+    writer.raw.take(3000)
+    writer.write()
+    assert writer.restarted_count() == writer.count
