@@ -29,7 +29,7 @@ class DiskSpace:
 
     @property
     def allowed_bytes(self) -> int | None:
-        """How much may be written until the next measurement, or None if waiting would not help. The writes
-        during a rewrite take twice their size, because they are copied.
+        """How much may be written until the next measurement or the end of a rewrite, or None if waiting
+        would not help. The writes during a rewrite take twice their size, because they are copied.
         """
         return max(self.spare_bytes // 3, _STEP_BYTES_MIN) if self.spare_bytes > 0 else None

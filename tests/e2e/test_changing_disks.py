@@ -34,13 +34,20 @@ def start(launch, folder):
     return server, redis.Redis(port=server.port, retry=None)
 
 
-def test_overwriting_a_few_keys_never_fills_a_small_disk(launch, tmp_path_factory, mount):
+@pytest.mark.parametrize(("keys", "has_replica"), [(10, False), (10, True), (120, False)])
+def test_overwriting_keys_never_fills_a_small_disk(launch, tmp_path_factory, mount, keys, has_replica):
     mount(folder := tmp_path_factory.mktemp("data"))
-    _, client = start(launch, folder)
+    server, client = start(launch, folder)
     with client:
-        for index in range(1500):
-            assert client.set(f"key{index % 10}", os.urandom(100_000))
-        assert client.info("persistence")["aof_rewrites"] >= 2
+        if has_replica:
+            launch("starling", "--replicaof", "127.0.0.1", str(server.port))
+            until("the replica", lambda: client.execute_command("WAIT", 1, 100))
+        client.config_set("rdb-key-save-delay", 2000)
+        for index in range(800):
+            assert client.set(f"key{index % keys}", os.urandom(100_000))
+        info = client.info("persistence")
+        assert info["aof_rewrites"] >= 1
+        assert info["aof_last_bgrewrite_status"] == "ok"
         assert client.flushall()
 
 

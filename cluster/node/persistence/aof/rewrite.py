@@ -46,6 +46,7 @@ class _Rewrite:
     gaps_at_fork: int
     memory_bytes: int
     child: Child | None = None
+    has_base: bool = False
 
 
 class AofRewriter:
@@ -313,6 +314,7 @@ class AofRewriter:
         if failure:
             self._ended(rewrite, failure)
             return
+        rewrite.has_base = True
         self._log("notice", "Background AOF rewrite terminated with success")
         if (next_file := self._aof.next_file) is not None:
             self._catch_up(rewrite, next_file, None, "")
@@ -343,6 +345,9 @@ class AofRewriter:
         if rewrite is not self._rewrite:
             return
         self._cancel()
+        if failure and rewrite.has_base and not self.is_installing and rewrite.dir == self._options.dir:
+            with contextlib.suppress(*RESOURCE_ERRORS):  # It may be what has filled the disk.
+                self._world.files.remove(self._folder.path(rewrite.manifest.files[0].name))
         self.last_duration_s = (self._world.now_ms() - self._began_ms) // 1000
         if not failure:
             self._installed(rewrite)

@@ -75,10 +75,12 @@ class AofWatch:
         if free_bytes is None or not self._server.options.auto_aof_rewrite_percentage:
             aof.limit_writes(None)
             return
-        copied_bytes = aof.queue.written.end_bytes - aof.next_file.end if aof.next_file else 0
-        space = DiskSpace(free_bytes - copied_bytes, aof.size_bytes, rewriter.next_base_bytes())
-        aof.limit_writes(space.allowed_bytes if rewriter.last_ok else None)
-        if space.needs_rewrite and not (rewriter.is_scheduled or rewriter.is_running):
+        space = DiskSpace(free_bytes, aof.size_bytes, rewriter.next_base_bytes())
+        is_under_way = rewriter.is_scheduled or rewriter.is_running
+        if not (is_under_way and rewriter.last_ok):  # A rewrite keeps the space that was left for it.
+            aof.limit_writes(space.allowed_bytes if rewriter.last_ok else None)
+        # The files that an earlier rewrite has kept for replicas go first.
+        if space.needs_rewrite and not (is_under_way or aof.backlog.free_disk()):
             self._log(
                 "notice", f"Starting automatic rewriting of AOF, because only {free_bytes} bytes are free"
             )

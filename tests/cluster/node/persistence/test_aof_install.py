@@ -132,6 +132,7 @@ def test_a_failed_write_to_the_next_file_fails_only_the_rewrite():
     end_child()
     writer.raw.take(200)
     assert b"aof_last_bgrewrite_status:err" in writer.raw.send(b"INFO persistence\r\n", wait_ms=5)
+    assert not any(".2.base" in name for name in writer.disk.contents)
     writer.write()
     assert writer.restarted_count() == writer.count
 
