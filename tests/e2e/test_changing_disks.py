@@ -70,3 +70,12 @@ def test_the_keys_outlast_the_loss_of_the_directory(launch, tmp_path_factory, mo
         server.kill()
         server.start()
         assert client.mget("key", "later") == [b"value", b"value"]
+
+
+def test_a_node_without_its_directory_names_it_and_still_stops(launch, tmp_path_factory):
+    server, client = start(launch, folder := tmp_path_factory.mktemp("data"))
+    client.close()
+    shutil.rmtree(folder)
+    server.wait_for_log(f"{folder} is gone, so create it again")
+    server.process.terminate()
+    assert server.process.wait(30) == 0

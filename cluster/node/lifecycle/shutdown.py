@@ -220,11 +220,14 @@ class Shutdown:
         return None
 
     def _finish_files(self) -> str | None:
-        rewriter = self._node.persistence.aof_rewriter
-        is_replica = self._node.replication.primary is not None
-        # Each full sync begins a new AOF. A replica that refused to exit meanwhile would ignore its SIGTERM,
-        # although a snapshot keeps its data just as well.
-        if is_replica and rewriter.blocks_shutdown and (self._wants_save or self._save is False):
+        rewriter, folder = self._node.persistence.aof_rewriter, self._node.persistence.aof.folder
+        if folder.is_gone:  # Whoever deletes the whole directory first does not want the data.
+            self._node.log("warning", f"{self._node.options.dir} is gone. Exiting without saving the data.")
+            return rewriter.stop(force=True)
+        # A full sync or lost files begin a new AOF. A node that refused to exit meanwhile would ignore its
+        # SIGTERM, although a snapshot keeps its data just as well.
+        is_renewed = self._node.replication.primary is not None or folder.is_lost
+        if is_renewed and rewriter.blocks_shutdown and (self._wants_save or self._save is False):
             return self._save_data() or rewriter.stop(force=True)
         return rewriter.stop(force=self._force) or self._save_data()
 

@@ -272,7 +272,10 @@ class AofRewriter:
     def start(self) -> str | None:
         """Forks the rewrite child. Returns an error message on failure."""
         self.is_scheduled = False
-        self._folder.take_over()
+        try:
+            self._folder.take_over()
+        except RESOURCE_ERRORS as error:
+            return self._not_started(error)
         manifest = self._folder.next_manifest()
         base = manifest.set_base(self._folder.prefix, is_rdb=self._options.aof_use_rdb_preamble)
         if self._queue.state is not OFF:
@@ -297,15 +300,18 @@ class AofRewriter:
         except RESOURCE_ERRORS as error:
             self._rdb.children.close(progress, AOF)
             self._aof.drop_increment()
-            self._log("warning", f"Can't rewrite append only file in background: {error_text(error)}")
-            self._failed(error_text(error))
-            # Without its first base the AOF holds nothing, so that rewrite has to be retried.
-            self.is_scheduled = self._queue.lacks_base
-            return error_text(error)
+            return self._not_started(error)
         self._rewrite, rewrite.child = rewrite, child
         self._began_ms = self._world.now_ms()
         self._log("notice", f"Background append only file rewriting started by pid {child.pid}")
         return None
+
+    def _not_started(self, error: Exception) -> str:
+        self._log("warning", f"Can't rewrite append only file in background: {error_text(error)}")
+        self._failed(error_text(error))
+        # Without its first base the AOF holds nothing, so that rewrite has to be retried.
+        self.is_scheduled = self._queue.lacks_base
+        return error_text(error)
 
     def _child_ended(self, rewrite: _Rewrite, failure: str) -> None:
         if rewrite is not self._rewrite:

@@ -45,6 +45,8 @@ class AofFolder:
         """Whether this node has changed its data, or begun a new AOF, since it left the files unloaded."""
         self.is_lost = False
         """Whether the files have been deleted, replaced or hidden while they were in use."""
+        self.is_gone = False
+        """Whether even `dir` has been deleted, so that there is no place for new files."""
         self._deleting: list[AofFile] = []
         self._log = log
         self._options = options
@@ -134,20 +136,22 @@ class AofFolder:
 
     def take_over(self) -> None:
         """Prepares a new AOF in the place of a lost one. A whole AOF that is there now will be kept, because
-        it may be a backup. A failure shows again when the rewrite creates its files.
+        it may be a backup. Raises OSError.
         """
         if not self.is_lost:
             return
-        with contextlib.suppress(*RESOURCE_ERRORS, AofFolderError):
+        try:
             self.files.enter(self._options.dir)  # The name may stand for another directory by now.
-            ours = self.manifest
+        except FileNotFoundError as error:
+            self.is_gone = True
+            raise OSError(error.errno, f"{self._options.dir} is gone, so create it again") from error
+        ours, self.is_gone = self.manifest, False
+        with contextlib.suppress(AofFolderError):
             self.read_manifest()
-            found = self.manifest
-            found.base_sequence = max(found.base_sequence, ours.base_sequence)
-            found.increment_sequence = max(found.increment_sequence, ours.increment_sequence)
-            self.must_keep = all(
-                self.files.size_bytes(self.path(each.name)) is not None for each in found.files
-            )
+        found, size_bytes = self.manifest, self.files.size_bytes
+        found.base_sequence = max(found.base_sequence, ours.base_sequence)
+        found.increment_sequence = max(found.increment_sequence, ours.increment_sequence)
+        self.must_keep = all(size_bytes(self.path(each.name)) is not None for each in found.files)
 
     def next_manifest(self) -> Manifest:
         """Returns the manifest to add a base file to. It omits unloaded files, so they are never deleted."""

@@ -49,3 +49,18 @@ def test_an_aof_that_has_taken_its_place_is_kept():
     assert files[INCREMENT] == backup[INCREMENT]
     assert files[f"{FOLDER}appendonly.aof.manifest.kept-1"] == backup[f"{FOLDER}appendonly.aof.manifest"]
     assert node.list_after_power_cut() == [b"a", b"b"]
+
+
+@pytest.mark.parametrize("is_replaced", [False, True])
+def test_a_shutdown_during_the_repair_keeps_the_data_in_a_snapshot(is_replaced):
+    node = Node()
+    files, release = node.host.disk.contents, hold_children(node.host)
+    backup = {name: data for name, data in files.items() if name.startswith(FOLDER) and is_replaced}
+    assert node.client.call("RPUSH", "list", "b") == 2
+    delete(files, "")
+    files |= backup
+    node.cluster.run(1500)
+    node.client.send("SHUTDOWN")
+    node.cluster.until(lambda: not node.host.world.alive, 5000)
+    release()
+    assert node.list_after_power_cut() == [b"a", b"b"]
