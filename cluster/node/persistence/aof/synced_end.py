@@ -1,4 +1,4 @@
-"""`appendonly.aof.synced`, which shows a standalone node that its AOF has lost fsynced writes.
+"""`appendonly.aof.0.synced`, which shows a standalone node that its AOF has lost fsynced writes.
 
 The file's extended attribute has the same size without delay, but most copies drop it. The record is never
 fsynced, and never ahead of the AOF, so a power cut can only make it prove less.
@@ -14,7 +14,8 @@ from starling.cluster.node.persistence.directory.owner_file import fingerprint
 from starling.cluster.node.runtime.errors import RESOURCE_ERRORS
 from starling.cluster.node.world import Files, Wait, World
 
-SUFFIX = ".synced"
+SUFFIX = ".0.synced"
+"""This sorts before the data files, so that rsync does not copy a record that is ahead of them."""
 _INTERVAL_MS = 1000
 
 

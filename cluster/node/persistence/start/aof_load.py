@@ -128,8 +128,9 @@ class AofLoader:
         paths = [folder.path(each.name) for each in folder.manifest.files]
         if missing := missing_bytes(self._files, folder.path(folder.prefix + SUFFIX), paths):
             raise LoadError(
-                f"{paths[-1]} lacks at least {missing} bytes that were fsynced, as after an incomplete copy. "
-                f"Copy the whole file again, or accept the loss of those writes. {self.advice()}"
+                f"{paths[-1]} lacks at least {missing} bytes that were fsynced. Copy the whole file again, "
+                "or accept the loss of those writes, which is right for a backup of a running node. "
+                + self.advice()
             )
 
     def _clear(self) -> None:

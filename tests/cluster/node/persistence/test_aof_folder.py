@@ -73,7 +73,7 @@ def test_enabling_the_aof_replaces_stale_files() -> None:
     assert raw.send(b"GET a\r\n") == b"$3\r\nold\r\n"
     raw.send(b"SET a new\r\nCONFIG SET appendonly yes\r\n", wait_ms=1000)
     names = {"appendonly.aof.2.base.rdb", "appendonly.aof.2.incr.aof", "appendonly.aof.manifest"}
-    others = {"dump.rdb", "appendonlydir.owner", "appendonlydir/appendonly.aof.synced"}
+    others = {"dump.rdb", "appendonlydir.owner", "appendonlydir/appendonly.aof.0.synced"}
     assert set(single.disk.contents) == {f"appendonlydir/{name}" for name in names} | others
     single.restart(appendonly="yes")
     assert single.connect().send(b"GET a\r\n") == b"$3\r\nnew\r\n"

@@ -165,7 +165,7 @@ def test_a_truncated_aof_is_loaded_and_the_snapshot_is_kept():
 def test_an_aof_that_was_edited_after_it_was_turned_off_is_loaded():
     single = after("SET a 1; FLUSHALL; CONFIG SET appendonly no; SAVE", appendonly="yes")
     single.disk.contents[INCREMENT] = single.disk.contents[INCREMENT].split(b"*1\r\n$8\r\nFLUSHALL")[0]
-    del single.disk.contents["appendonlydir/appendonly.aof.synced"]  # As `check-aof --fix` does.
+    del single.disk.contents["appendonlydir/appendonly.aof.0.synced"]  # As `check-aof --fix` does.
     assert loaded(single, appendonly="yes") == "1"
 
 
