@@ -2,6 +2,7 @@
 
 import os
 import shutil
+import signal
 import subprocess
 
 import pytest
@@ -77,5 +78,6 @@ def test_a_node_without_its_directory_names_it_and_still_stops(launch, tmp_path_
     client.close()
     shutil.rmtree(folder)
     server.wait_for_log(f"{folder} is gone, so create it again")
-    server.process.terminate()
-    assert server.process.wait(30) == 0
+    server.process.send_signal(signal.SIGTERM)
+    until("the exit", lambda: server.process.poll() is not None)
+    assert server.process.poll() == 0

@@ -146,6 +146,7 @@ def test_no_changed_byte_is_served_and_the_repair_restores_all_but_an_edit(tmp_p
 def test_each_cut_of_the_last_file_loads_a_prefix_and_keeps_the_removed_bytes(tmp_path, synced_bytes):
     node = Node(tmp_path)
     whole, reached = node.files[INCREMENT], []
+    node.files = {name: data for name, data in node.files.items() if ".synced" not in name}  # It shows a cut.
     for size in range(len(whole) + 1):
         reached.append(node.states.index(node.start(node.files | {INCREMENT: whole[:size]}, synced_bytes)))
         disk = node.single.disk.contents

@@ -117,6 +117,7 @@ def test_a_truncated_run_has_the_position_of_its_last_trailer():
     replica.crash()
     for size in range(min(offsets), len(whole), 5):
         host.disk.contents[increments(host)[-1]] = whole[:size]
+        host.disk.contents.pop("appendonlydir/appendonly.aof.0.synced", None)  # It would stop the start.
         host.start()
         expected = max(offset for end, offset in offsets.items() if end <= size)
         assert host.node.persistence.data_set._aof_loader.position.offset == expected
