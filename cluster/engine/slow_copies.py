@@ -109,7 +109,9 @@ class SlowCopies:
         flapping = {copy for copy, each in self._records.items() if each.is_flapping}
         if len(self._quick(working - flapping, timeout_ms)) >= max(1, required):
             return self.suspects() - {DISK}
-        return flapping if len(working - flapping) >= required else set()
+        # If all replicas flap, our own link is the likely cause, and we may soon need a successor.
+        needed = max(required, len(flapping) > 1)
+        return flapping if len(working - flapping) >= needed else set()
 
     def suspects(self) -> set[str]:
         return {copy for copy, each in self._records.items() if each.is_slow or each.is_flapping}

@@ -70,6 +70,18 @@ def test_the_quiet_period_grows_with_each_relapse():
     assert absences_s == [0, 5, 10]
 
 
+def test_stalls_of_the_primarys_own_link_keep_no_replica_out():
+    cluster = running(3, 2)
+    client = Connection(cluster, cluster.primary)
+    for _ in range(2):
+        cluster.isolate(cluster.primary)
+        client.send("SET", OTHER, "1")
+        cluster.run(1500)
+        cluster.network.heal()
+        write_for(cluster, 3)
+    assert all(is_in_sync(cluster, each) for each in cluster.replicas)
+
+
 def test_a_slow_primary_hands_over_and_then_leaves_the_set():
     cluster = running(3, 2)
     set_fault([cluster.primary], "slow", 700)
