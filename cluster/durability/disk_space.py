@@ -28,6 +28,11 @@ class DiskSpace:
         return self.spare_bytes > 0 and freed_bytes > max(self.spare_bytes, self.base_bytes // 10)
 
     @property
+    def is_ample(self) -> bool:
+        """Whether a running rewrite would fit even if it had to copy the whole AOF."""
+        return self.spare_bytes > self.aof_bytes
+
+    @property
     def allowed_bytes(self) -> int | None:
         """How much may be written until the next measurement or the end of a rewrite, or None if waiting
         would not help. The writes during a rewrite take twice their size, because they are copied.

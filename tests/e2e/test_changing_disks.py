@@ -4,6 +4,7 @@ import os
 import shutil
 import signal
 import subprocess
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 import redis
@@ -81,3 +82,20 @@ def test_a_node_without_its_directory_names_it_and_still_stops(launch, tmp_path_
     server.process.send_signal(signal.SIGTERM)
     until("the exit", lambda: server.process.poll() is not None)
     assert server.process.poll() == 0
+
+
+@pytest.mark.parametrize("command", ["BGSAVE", "BGREWRITEAOF"])
+def test_more_space_ends_the_wait_for_a_slow_child(launch, tmp_path_factory, mount, command):
+    mount(folder := tmp_path_factory.mktemp("data"), "20m")
+    server, client = start(launch, folder)
+    with client, ThreadPoolExecutor() as pool:
+        client.set("key", "value")
+        client.config_set("rdb-key-save-delay", 600_000_000)
+        client.execute_command(command)
+        if command == "BGSAVE":
+            client.bgrewriteaof()
+        writes = pool.submit(lambda: all(client.set("key", bytes(100_000)) for _ in range(120)))
+        if command == "BGREWRITEAOF":
+            server.wait_for_log("Writes wait for the AOF rewrite")
+            subprocess.run(["mount", "-o", "remount,size=200m", folder], check=True)
+        assert writes.result(60)

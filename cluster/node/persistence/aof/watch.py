@@ -10,9 +10,9 @@ from starling.cluster.durability.aof_queue import CUT
 from starling.cluster.durability.disk_space import DiskSpace
 from starling.cluster.node.persistence.aof.cut import start_work
 from starling.cluster.node.persistence.aof.rewrite import AofRewriter
-from starling.cluster.node.persistence.aof.writer import AofWriter
+from starling.cluster.node.persistence.aof.writer import ERROR_LOG_INTERVAL_MS, AofWriter
 from starling.cluster.node.persistence.directory.claims import FileClaims
-from starling.cluster.node.runtime.log import Log
+from starling.cluster.node.runtime.log import Log, Throttle
 from starling.cluster.node.world import AppendFile, World
 from starling.cluster.server.server import Server
 
@@ -31,6 +31,7 @@ class AofWatch:
     ) -> None:
         self._world, self._log, self._server = world, log, server
         self._aof, self._rewriter, self._claims = aof, rewriter, claims
+        self._log_throttled = Throttle(log, world.now_ms, ERROR_LOG_INTERVAL_MS)
         self._is_checking, self._due_ms = False, 0
 
     def _file(self) -> AppendFile | None:
@@ -49,7 +50,7 @@ class AofWatch:
         files, folder, directory = self._world.files, aof.folder, self._server.options.dir
         *others, last = [folder.manifest_path, *(folder.path(each.name) for each in folder.manifest.files)]
         size_bytes = aof.queue.written.end_bytes - aof.file_start
-        lost, free_bytes = "", None
+        lost, free_bytes, was_rewriting = "", None, self._rewriter.is_running
 
         def check() -> None:
             nonlocal lost, free_bytes
@@ -65,22 +66,29 @@ class AofWatch:
                 self._log("warning", f"{lost} has been deleted, replaced or cut. Writing a new AOF.")
                 self._rewriter.replace_lost_files(f"{lost} is lost, and a new AOF is not complete yet")
             else:
-                self._plan(free_bytes)
+                self._plan(free_bytes, is_rewriting=was_rewriting or self._rewriter.is_running)
 
         self._is_checking, self._due_ms = True, now_ms + INTERVAL_MS
         start_work(self._world, check, checked, file)
 
-    def _plan(self, free_bytes: int | None) -> None:
+    def _plan(self, free_bytes: int | None, *, is_rewriting: bool) -> None:
         aof, rewriter = self._aof, self._rewriter
         if free_bytes is None or not self._server.options.auto_aof_rewrite_percentage:
             aof.limit_writes(None)
             return
         space = DiskSpace(free_bytes, aof.size_bytes, rewriter.next_base_bytes())
-        is_under_way = rewriter.is_scheduled or rewriter.is_running
-        if not (is_under_way and rewriter.last_ok):  # A rewrite keeps the space that was left for it.
-            aof.limit_writes(space.allowed_bytes if rewriter.last_ok else None)
+        if is_rewriting and rewriter.last_ok:
+            # A rewrite keeps the space that was left for it. Only more space moves its limit.
+            if aof.queue.limit_bytes < 0 or (aof.queue.is_at_limit() and space.is_ample):
+                aof.limit_writes(space.allowed_bytes)
+            elif aof.queue.is_at_limit():
+                self._log_throttled(
+                    "warning", "Writes wait for the AOF rewrite, because the disk is nearly full."
+                )
+            return
+        aof.limit_writes(space.allowed_bytes if rewriter.last_ok else None)
         # The files that an earlier rewrite has kept for replicas go first.
-        if space.needs_rewrite and not (is_under_way or aof.backlog.free_disk()):
+        if space.needs_rewrite and not (is_rewriting or rewriter.is_scheduled or aof.backlog.free_disk()):
             self._log(
                 "notice", f"Starting automatic rewriting of AOF, because only {free_bytes} bytes are free"
             )

@@ -260,8 +260,8 @@ class AofFolder:
             self._log("notice", f"Removing the history file {each.name} in the background")
 
         def work() -> None:
-            for each in history:
-                self.files.remove(self.path(each.name))
+            for each in history:  # The next measurement of the free space must find them gone.
+                self.files.remove(self.path(each.name), frees_now=True)
             self._write(kept)
 
         return work
