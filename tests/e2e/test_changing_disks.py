@@ -74,14 +74,19 @@ def test_the_keys_outlast_the_loss_of_the_directory(launch, tmp_path_factory, mo
         assert client.mget("key", "later") == [b"value", b"value"]
 
 
-def test_a_node_without_its_directory_names_it_and_still_stops(launch, tmp_path_factory):
+@pytest.mark.parametrize("is_back", [False, True])
+def test_a_node_without_its_directory_names_it_and_still_stops(launch, tmp_path_factory, is_back):
     server, client = start(launch, folder := tmp_path_factory.mktemp("data"))
-    client.close()
+    with client:
+        client.set("key", "value")
     shutil.rmtree(folder)
     server.wait_for_log(f"{folder} is gone, so create it again")
+    if is_back:
+        folder.mkdir()
     server.process.send_signal(signal.SIGTERM)
     until("the exit", lambda: server.process.poll() is not None)
     assert server.process.poll() == 0
+    assert (folder / "dump.rdb").exists() is is_back
 
 
 @pytest.mark.parametrize("command", ["BGSAVE", "BGREWRITEAOF"])

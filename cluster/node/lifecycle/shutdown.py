@@ -5,6 +5,7 @@ primary to get its last acks, saves the data, delivers the last replies and stop
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Protocol
 
 from starling.cluster.core.failover.handover.manual import TIMEOUT_MS
@@ -14,7 +15,7 @@ from starling.cluster.node.lifecycle.handover import FOREVER_MS, Handover, Hando
 from starling.cluster.node.lifecycle.last_replies import BRIEF_MS, bytes_at_risk
 from starling.cluster.node.persistence.parts import Persistence
 from starling.cluster.node.replication.replicas import ReplicaLinks
-from starling.cluster.node.runtime.errors import error_text
+from starling.cluster.node.runtime.errors import RESOURCE_ERRORS, error_text
 from starling.cluster.node.runtime.service import Service
 from starling.cluster.node.world import Timer
 from starling.cluster.replication.primary import WAIT_BGSAVE
@@ -221,6 +222,9 @@ class Shutdown:
 
     def _finish_files(self) -> str | None:
         rewriter, folder = self._node.persistence.aof_rewriter, self._node.persistence.aof.folder
+        with suppress(*RESOURCE_ERRORS):
+            if folder.is_gone:  # It may have been created again since the last attempt.
+                folder.take_over()
         if folder.is_gone:  # Whoever deletes the whole directory first does not want the data.
             self._node.log("warning", f"{self._node.options.dir} is gone. Exiting without saving the data.")
             return rewriter.stop(force=True)
