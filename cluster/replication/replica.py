@@ -165,7 +165,8 @@ _JOIN, _MEMBER_LOGIN = "REPLCONF rdb-channel", "AUTH as a member"
 _NO_PASSWORD = b"without any password configured"
 _HELD = (
     "MASTER has started without its data, so this replica keeps its keys and does not sync. To serve them, "
-    "run REPLICAOF NO ONE here. To erase them and sync, repeat REPLICAOF with the address of MASTER."
+    "first stop MASTER, or Sentinel would make this node sync from it again. Then run REPLICAOF NO ONE here, "
+    "and start MASTER as a replica. To erase them and sync, repeat REPLICAOF with the address of MASTER."
 )
 _VALKEY_VERSION = b"9.0.0"
 _LINES = (_PING, _REPLIES, _ANSWER, _HEADER)

@@ -38,7 +38,7 @@ def _held(member: MemberStatus, node: NodeReport) -> Finding:
         f"{member.name} keeps its keys and does not sync, because its primary has started without its data",
         Remedy("If the primary's data directory still exists, restart the primary on it"),
         Remedy(
-            "Or promote this replica, and then make the primary replicate from it",
+            "Or stop the primary, promote this replica, and start the primary as its replica",
             on_node(member, "REPLICAOF NO ONE"),
             "the writes that the primary has taken since its start",
         ),
