@@ -29,8 +29,8 @@ class DiskSpace:
 
     @property
     def is_ample(self) -> bool:
-        """Whether a running rewrite would fit even if it had to copy the whole AOF."""
-        return self.spare_bytes > self.aof_bytes
+        """Whether the third that `allowed_bytes` leaves would hold a copy of the whole AOF."""
+        return self.spare_bytes > 3 * self.aof_bytes
 
     @property
     def allowed_bytes(self) -> int | None:

@@ -97,10 +97,8 @@ def test_more_space_ends_the_wait_for_a_slow_child(launch, tmp_path_factory, mou
         client.set("key", "value")
         client.config_set("rdb-key-save-delay", 600_000_000)
         client.execute_command(command)
-        if command == "BGSAVE":
-            client.bgrewriteaof()
-        writes = pool.submit(lambda: all(client.set("key", bytes(100_000)) for _ in range(120)))
-        if command == "BGREWRITEAOF":
-            server.wait_for_log("Writes wait for the AOF rewrite")
-            subprocess.run(["mount", "-o", "remount,size=200m", folder], check=True)
+        writes = pool.submit(lambda: all(client.set("key", bytes(100_000)) for _ in range(250)))
+        server.wait_for_log("Writes wait for the AOF rewrite")
+        assert shutil.disk_usage(folder).free > 2 << 20
+        subprocess.run(["mount", "-o", "remount,size=200m", folder], check=True)
         assert writes.result(60)

@@ -77,18 +77,17 @@ class AofWatch:
             aof.limit_writes(None)
             return
         space = DiskSpace(free_bytes, aof.size_bytes, rewriter.next_base_bytes())
-        if is_rewriting and rewriter.last_ok:
-            # A rewrite keeps the space that was left for it. Only more space moves its limit.
-            if aof.queue.limit_bytes < 0 or (aof.queue.is_at_limit() and space.is_ample):
-                aof.limit_writes(space.allowed_bytes)
-            elif aof.queue.is_at_limit():
-                self._log_throttled(
-                    "warning", "Writes wait for the AOF rewrite, because the disk is nearly full."
-                )
-            return
-        aof.limit_writes(space.allowed_bytes if rewriter.last_ok else None)
+        is_under_way = is_rewriting or (rewriter.is_scheduled and space.needs_rewrite)
+        if not rewriter.last_ok:
+            aof.limit_writes(None)
+        elif not is_under_way or space.is_ample or aof.queue.limit_bytes < 0:
+            aof.limit_writes(space.allowed_bytes)
+        elif aof.queue.is_at_limit():  # A rewrite keeps the space that was left for it.
+            self._log_throttled(
+                "warning", "Writes wait for the AOF rewrite, because the disk is nearly full."
+            )
         # The files that an earlier rewrite has kept for replicas go first.
-        if space.needs_rewrite and not (is_rewriting or rewriter.is_scheduled or aof.backlog.free_disk()):
+        if space.needs_rewrite and not (is_under_way or aof.backlog.free_disk()):
             self._log(
                 "notice", f"Starting automatic rewriting of AOF, because only {free_bytes} bytes are free"
             )
