@@ -16,6 +16,8 @@ import pytest
 TESTS = Path(__file__).parent
 SLOW_FOLDERS = {TESTS / name for name in ("apps", "containers", "e2e", "hosts", "parity", "peers", "power")}
 SLOW_MODULE = re.compile(r"^pytestmark = \[?\s*pytest\.mark\.(slow|e2e|parity)\b", re.MULTILINE)
+CASES_IN_CI = 2
+"""How many cases of a slow parametrized test CI runs, unless its `ci_cases` says otherwise."""
 _XDIST_GROUP = re.compile(r"@[\w-]+$")
 
 
@@ -60,11 +62,18 @@ def _limit_cases(items: list[pytest.Item]) -> None:
     for item in items:
         if marker := item.get_closest_marker("ci_cases"):
             limited[item.parent, item.originalname, marker.args[0]].append(item)
+        elif hasattr(item, "callspec") and _is_slow(item) and not _is_unlimited(item):
+            limited[item.parent, item.originalname, CASES_IN_CI].append(item)
     for (*_, count), cases in limited.items():
         chosen = varied_cases([each.callspec.params for each in cases], count)
         for index, item in enumerate(cases):
             if index not in chosen:
                 item.add_marker(pytest.mark.release)
+
+
+def _is_unlimited(item: pytest.Item) -> bool:
+    """The cases of a parity test share their servers. A case for the release must not take a place in CI."""
+    return item.path.is_relative_to(TESTS / "parity") or bool(item.get_closest_marker("release"))
 
 
 def varied_cases(cases: list[dict[str, object]], count: int) -> list[int]:

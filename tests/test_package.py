@@ -220,6 +220,7 @@ def test_cython_finds_its_sources_without_links(tmp_path: Path) -> None:
 
 
 @pytest.mark.skipif(not starling.IS_COMPILED, reason="the compiled build is not available")
+@pytest.mark.release
 def test_a_wheel_contains_the_compiled_modules(tmp_path: Path) -> None:
     environment = environment_with(tmp_path, wheel_of(copied(tmp_path, with_compiled=True), tmp_path))
     shutil.rmtree(tmp_path / "clone")

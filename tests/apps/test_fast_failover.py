@@ -57,6 +57,7 @@ def kill_under_clients(cluster, shard):
             process.kill()
 
 
+@pytest.mark.release
 def test_clients_find_the_successor_and_the_other_shards_never_reply_clusterdown(tmp_path):
     options = {"cluster-fast-failover": "yes", "cluster-node-timeout": str(NODE_TIMEOUT_MS)}
     with RunningCluster(tmp_path, **options) as cluster:

@@ -15,7 +15,7 @@ pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("testing")]
 
 
 @pytest.mark.parametrize("server", ["", "redis-server"])
-@pytest.mark.ci_cases(1)
+@pytest.mark.release
 def test_the_example_service_survives_injected_faults(tmp_path: Path, server: str) -> None:
     if server and shutil.which(server) is None:
         pytest.skip("no redis-server is installed here")

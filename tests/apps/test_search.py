@@ -88,6 +88,7 @@ def test_the_libraries_carry_on_when_the_primary_is_killed(tmp_path, tmp_path_fa
         wait_for_more_rounds(counters)
 
 
+@pytest.mark.release
 def test_the_libraries_carry_on_while_shards_are_added_and_fail(tmp_path):
     # After its failover a shard has no replica, until the last spare has synced.
     shape = {"replicas": 1, "spares": 3, "write_acks": 1, "one_address": True}

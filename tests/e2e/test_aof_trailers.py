@@ -68,6 +68,7 @@ def shard(launch, replicas, *args):
 
 
 @pytest.mark.parametrize(("replicas", "acks"), [(0, "0"), (1, "0"), (1, "1")])
+@pytest.mark.ci_cases(1)
 def test_a_lone_writer_s_aof_is_at_most_1_4_times_that_of_redis(launch, replicas, acks):
     redis = launch(REDIS_7_0, *AOF)
     nodes = shard(launch, replicas, "--cluster-write-acks", acks, "--cluster-write-acks-timeout-ms", "5000")

@@ -83,6 +83,7 @@ def resharding(cluster, archive, method):
 
 
 @pytest.mark.parametrize("method", ["keys", "atomic"])
+@pytest.mark.ci_cases(1)
 def test_no_key_is_missing_after_all_nodes_are_killed_during_a_reshard(tmp_path, method):
     with archived(tmp_path, "2s") as (cluster, archive), resharding(cluster, archive, method):
         for port in cluster.ports:
@@ -92,6 +93,7 @@ def test_no_key_is_missing_after_all_nodes_are_killed_during_a_reshard(tmp_path,
 
 
 @pytest.mark.parametrize("method", ["keys", "atomic"])
+@pytest.mark.release
 def test_no_key_is_missing_while_the_source_and_the_target_of_a_reshard_stall(tmp_path, method):
     with (
         archived(tmp_path, "2s", **{"cluster-node-timeout": "60000"}) as (cluster, archive),

@@ -237,6 +237,7 @@ def snapshots(point):
     return {each.shard.snapshot for each in choose_shares(point.shards)}
 
 
+@pytest.mark.release
 def test_points_match_histories_through_each_kind_of_fault(tmp_path):
     rng = random.Random(1)
     with archived(tmp_path) as (cluster, archive):

@@ -84,6 +84,7 @@ def tag_in(slot):
     return next(tag for each in count() if key_slot(tag := b"{%d}" % each) == slot)
 
 
+@pytest.mark.release
 def test_the_archive_and_the_safety_of_writes_are_shown(shared, page, tmp_path):
     writes, archive = (page.locator("#safety dd").nth(at) for at in range(2))
     expect(writes).to_have_text(re.compile("^safe: "))

@@ -35,6 +35,7 @@ def advised(folder, subcommand):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("write_acks", ["auto", 0])
+@pytest.mark.ci_cases(1)
 def test_the_keys_of_a_given_up_shard_can_be_restored(tmp_path, write_acks):
     options = Options(replicas=1, write_acks=write_acks, directives={"appendonly": "yes"})
     with Cluster(tmp_path, options) as cluster:

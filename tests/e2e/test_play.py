@@ -72,6 +72,7 @@ def test_the_page_follows_the_real_process_of_a_node(cluster: RunningCluster) ->
         expect_faults(page, dead)
 
 
+@pytest.mark.release
 def test_the_writes_of_a_killed_shard_are_checked_once_it_is_back(tmp_path: Path) -> None:
     cluster = RunningCluster(tmp_path, replicas=0)
     with cluster, dashboard(cluster, "--play") as url, browsing() as page:

@@ -107,6 +107,7 @@ class Nodes:
 
 
 @pytest.mark.parametrize("count", [3, 6], ids=["unsharded", "sharded"])
+@pytest.mark.ci_cases(1)
 def test_changes_outlast_a_failover_a_restart_and_every_original_node(start, tmp_path, count):
     nodes = Nodes(start, tmp_path, count)
     nodes.start(*nodes.ports)

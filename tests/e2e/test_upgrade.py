@@ -98,7 +98,7 @@ def logs_in(cluster, port, password):
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("protection", PROTECTIONS)
 @pytest.mark.parametrize("kind", KINDS)
-@pytest.mark.ci_cases(2)
+@pytest.mark.ci_cases(1)
 def test_a_protected_cluster_upgrades_node_by_node_under_load(tmp_path, monkeypatch, kind, protection):
     """The nodes have the default durability. A user's password changes while both releases run."""
     options = {"tls": False, "real_defaults": True} | PROTECTIONS[protection]
@@ -227,6 +227,7 @@ def test_a_self_managing_cluster_fails_over_and_moves_slots_during_a_rolling_upg
 
 
 @pytest.mark.timeout(900)
+@pytest.mark.release
 def test_an_unsharded_cluster_fails_over_both_ways_during_a_rolling_upgrade(tmp_path, by_tls):
     options = {"cluster-write-acks": "1", "appendfsync": "always"}
     with MixedUnshardedCluster(tmp_path / "cluster", tls=by_tls, **options) as cluster:

@@ -128,6 +128,7 @@ def test_a_new_node_accepts_release_2_0_only_at_a_seed_by_its_own_meet_or_throug
 
 
 @pytest.mark.parametrize("tls", [False, True], ids=["plain", "tls"])
+@pytest.mark.release
 def test_nodes_without_disks_keep_their_data_through_a_rolling_upgrade(tmp_path, monkeypatch, tls):
     monkeypatch.setenv("REDISCLI_AUTH", "pw")
     with MixedUnshardedCluster(tmp_path / "cluster", tls=tls, requirepass="pw", appendonly="no") as cluster:

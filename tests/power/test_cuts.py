@@ -60,6 +60,7 @@ def cut_once(cluster, aim, random):
 
 @pytest.mark.timeout(300 + 60 * CUTS_PER_CASE)
 @pytest.mark.parametrize(("filesystem", "shape"), CASES, indirect=["filesystem"])
+@pytest.mark.ci_cases(1)
 def test_aimed_cuts_lose_nothing_and_need_no_operator(tmp_path, filesystem, shape):
     random = Random(f"{SEED} {filesystem} {shape}")
     with PoweredCluster(tmp_path, filesystem, shape) as cluster:

@@ -119,6 +119,7 @@ def test_a_repaired_aof_stays_repaired(disk):
 
 @on_ext4
 @pytest.mark.parametrize("tool", ["restore", "import"])
+@pytest.mark.ci_cases(1)
 def test_copied_keys_do_not_wait_for_a_save_point(tmp_path, filesystem, disk, source, tool):
     with PoweredCluster(tmp_path, filesystem, "unsharded", appendonly="no", save="3600 1") as cluster:
         cluster.primary().admin.call("FLUSHALL")

@@ -34,6 +34,7 @@ def restore(cluster, *flags):
 
 
 @each_sample("sharded", "unsharded")
+@pytest.mark.ci_cases(6)
 def test_up_starts_a_folder_whole(unpacked, version, sample):
     alone = unpacked(version, sample)
     alone.restart(alone.port)  # Without its peers, a node shows the roles that it has loaded.

@@ -133,7 +133,7 @@ def sample_commands(docs):
 
 @pytest.mark.parametrize("how", ["connections", pytest.param("lowered limit", marks=needs_linux)])
 @pytest.mark.parametrize("cluster", ["no", "yes"])
-@pytest.mark.ci_cases(2)
+@pytest.mark.ci_cases(1)
 def test_all_commands_and_the_cron_work_without_free_descriptors(stack, tmp_path, cluster, how):
     node = Starved(stack, tmp_path / "node", "--cluster-enabled", cluster)
     if cluster == "yes":

@@ -299,7 +299,7 @@ def test_the_switch_needs_every_node_of_the_source(old, new, move, starling):
     "step",
     [f"{STAGES[4]}+1", f"{CLOSING}+4", f"{STAGES[3]}+2", f"{COPYING}+2", f"{STAGES[1]}+2", *STAGES[2:]],
 )
-@pytest.mark.ci_cases(2)
+@pytest.mark.release
 def test_a_killed_tool_can_be_run_again(step, old, new, move):
     args = [sys.executable, "-c", KILLED_AT, step, "import", old.address, new.address, "--yes"]
     with application(old) as counters:
@@ -329,8 +329,8 @@ def test_the_import_outlasts_the_loss_of_a_source_primary(step, old, new, move, 
     assert not old.accepts_writes()
 
 
-@pytest.mark.ci_cases(2)
 @pytest.mark.parametrize("step", STAGES[::-1])
+@pytest.mark.ci_cases(1)
 def test_the_import_outlasts_the_loss_of_a_target_primary(step, server, new, cluster, move, before):
     node = cluster.primary_of(MIDDLE)
 

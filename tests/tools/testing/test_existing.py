@@ -90,6 +90,7 @@ def test_clusters_that_could_not_be_restored_are_rejected(
         find_cluster(where, NO_AUTH)
 
 
+@pytest.mark.release
 def test_chaos_heals_an_existing_cluster_and_leaves_only_its_original_keys(
     local: LocalCluster, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
