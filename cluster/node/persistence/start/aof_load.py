@@ -8,6 +8,7 @@ unless another node may have an intact copy.
 from __future__ import annotations
 
 import contextlib
+import re
 import shlex
 from collections.abc import Generator, Iterator
 
@@ -23,7 +24,7 @@ from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.world import World
 from starling.cluster.server.server import Server
 from starling.cluster.store import dump
-from starling.protocol.aof import AofReader, CorruptAof
+from starling.protocol.aof import ANNOTATION_BYTES_MAX, AofReader, CorruptAof
 from starling.protocol.aof_check import PART_BYTES, AofBytes, Verdict, continues, examine
 from starling.protocol.aof_manifest import AofFile
 from starling.protocol.aof_trailers import REPAIRED, SEED_FIELD, Trailer, checksum_line, crc_after_rdb
@@ -126,12 +127,21 @@ class AofLoader:
         """Raises LoadError if fsynced writes are gone. A crash or power cut cannot cause that."""
         folder = self._folder
         paths = [folder.path(each.name) for each in folder.manifest.files]
-        if missing := missing_bytes(self._files, folder.path(folder.prefix + SUFFIX), paths):
+        missing = missing_bytes(self._files, folder.path(folder.prefix + SUFFIX), paths)
+        if missing and self._is_rolled_back(paths[-1]):
+            self._log("warning", f"{paths[-1]} has been rolled back by at least {missing} bytes.")
+        elif missing:
             raise LoadError(
                 f"{paths[-1]} lacks at least {missing} bytes that were fsynced. Copy the whole file again, "
                 "or accept the loss of those writes, which is right for a backup of a running node. "
                 + self.advice()
             )
+
+    def _is_rolled_back(self, path: str) -> bool:
+        """redis-check-aof cuts a file just before a timestamp, where a bad copy hardly ever ends."""
+        size_bytes = self._files.size_bytes(path) or 0
+        end = self._files.read_range(path, max(0, size_bytes - ANNOTATION_BYTES_MAX), size_bytes)
+        return self._server.options.aof_timestamp_enabled and bool(re.search(rb"(^|\n)#.*\r\n\Z", end))
 
     def _clear(self) -> None:
         for database in self._server.databases:
