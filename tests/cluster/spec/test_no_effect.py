@@ -2,6 +2,7 @@ from __future__ import annotations
 
 import ast
 from collections import defaultdict
+from functools import cache
 from pathlib import Path
 
 import pytest
@@ -19,6 +20,7 @@ REPORTED_ONLY = {"hz", "list_compress_depth"}
 """Directives that are read only to be reported by INFO or DEBUG OBJECT."""
 
 
+@cache
 def readers() -> dict[str, set[str]]:
     """Returns, for each configuration directive, the names of the functions in the source that read it."""
     found = defaultdict(set)
@@ -28,6 +30,8 @@ def readers() -> dict[str, set[str]]:
         ]
         for function in functions:
             for node in ast.walk(function):
+                if isinstance(node, ast.Subscript) and ast.unparse(node.value).endswith("settings"):
+                    found[ast.unparse(node.slice).strip("'")].add(function.name)  # That is vars(options).
                 if isinstance(node, ast.Attribute) and isinstance(node.ctx, ast.Load):
                     owner = ast.unparse(node.value).rpartition(".")[2]
                     if owner in ("options", "_options", "limits", "_limits") or path.name == "options.py":
