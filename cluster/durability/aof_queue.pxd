@@ -6,6 +6,9 @@ from starling.protocol.aof_primitives cimport clear
 from starling.protocol.resp.primitives cimport new_buffer
 
 cdef Py_ssize_t _REUSED_BYTES_MAX
+cdef object _IDLE, _WRITE, _STORE, _SYNC, _CUT, _RECORD, _RELEASE, _WRITTEN
+cdef object ALWAYS, EVERYSEC, PAUSED, FAILING
+cdef dict TRANSITIONS
 
 
 @cython.final

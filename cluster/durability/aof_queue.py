@@ -67,7 +67,9 @@ class Effect(StrEnum):
 IDLE, WRITE, STORE, SYNC, CUT, ABANDON = Job
 CLOSE_FILES, PUBLISH_ERROR, RECORD, RELEASE, CONFIRM = Effect
 _SUCCESS: Final = {STORE: Event.STORE, SYNC: Event.SYNC, CUT: Event.CUT}
-_WRITTEN: Final = Event.WRITE
+_IDLE, _WRITE, _STORE, _SYNC, _CUT = IDLE, WRITE, STORE, SYNC, CUT
+_RECORD, _RELEASE, _WRITTEN = RECORD, RELEASE, Event.WRITE
+"""C variables in the compiled build, which spares each batch dozens of lookups."""
 
 
 class Mark:
@@ -90,7 +92,7 @@ class AofQueue:
 
     def __init__(self, aof_buffer: AofBuffer, now_ms: int) -> None:
         self._aof_buffer = aof_buffer
-        self.state, self.job, self.has_base = OFF, IDLE, False
+        self.state, self.job, self.has_base = OFF, _IDLE, False
         self.target = self.written = self.stored = NO_MARK
         self.batch: bytearray | None = None
         self.is_sync_wanted = self.is_cut_wanted = False
@@ -112,26 +114,26 @@ class AofQueue:
 
     def next_job(self, policy: Policy, has_file: bool, force: bool) -> Job:
         """`force` ends the waits after an error and behind an fsync."""
-        aof_buffer, is_idle = self._aof_buffer, self.job is IDLE
+        aof_buffer, is_idle = self._aof_buffer, self.job is _IDLE
         if self.batch is not None:
-            return IDLE
+            return _IDLE
         if not has_file:
-            return WRITE if aof_buffer.pending else IDLE
+            return _WRITE if aof_buffer.pending else _IDLE
         if aof_buffer.error and self.has_base and self._is_hopeless(policy):
             return ABANDON
         if is_idle and self.is_cut_wanted:
-            return CUT
+            return _CUT
         is_unsynced = self.has_base and aof_buffer.stored_bytes < aof_buffer.submitted_bytes
         has_writes = bool(aof_buffer.pending) or self.state is FAILING
         if self._is_backing_off and not force:
             # On a full disk, the earlier writes still need their fsync.
             is_unsynced, has_writes = is_unsynced and self.state is FAILING and policy is not ALWAYS, False
         if is_idle and policy is ALWAYS:
-            return STORE if has_writes or is_unsynced else IDLE
+            return _STORE if has_writes or is_unsynced else _IDLE
         # A write would block behind the fsync, and stall all clients.
-        if has_writes and (force or not (policy is ALWAYS or (policy is EVERYSEC and self.job is SYNC))):
-            return WRITE
-        return SYNC if is_idle and is_unsynced and self.is_sync_wanted else IDLE
+        if has_writes and (force or not (policy is ALWAYS or (policy is EVERYSEC and self.job is _SYNC))):
+            return _WRITE
+        return _SYNC if is_idle and is_unsynced and self.is_sync_wanted else _IDLE
 
     def _is_hopeless(self, policy: Policy) -> bool:
         """Whether the buffer has grown too large, or `always` can no longer rely on the file."""
@@ -141,7 +143,7 @@ class AofQueue:
     def begin(self, job: Job, target: Mark, takes_buffer: bool) -> None:
         aof_buffer = self._aof_buffer
         self.job, self.target = job, target
-        self.is_cut_wanted = self.is_cut_wanted and job is not CUT
+        self.is_cut_wanted = self.is_cut_wanted and job is not _CUT
         if takes_buffer:
             self.batch, aof_buffer.pending = aof_buffer.pending, new_buffer(0)
             aof_buffer.storing_bytes, aof_buffer.submitted_bytes = len(self.batch), target.end_bytes
@@ -160,10 +162,10 @@ class AofQueue:
         if self._is_backing_off and now_ms >= self._retry_ms:
             self._is_backing_off = False
         is_periodic = policy is EVERYSEC or self.state is SUSPECT
-        if is_periodic and self.job is IDLE and now_ms - self._synced_ms >= SYNC_INTERVAL_MS:
+        if is_periodic and self.job is _IDLE and now_ms - self._synced_ms >= SYNC_INTERVAL_MS:
             self.is_sync_wanted |= self._aof_buffer.stored_bytes < self._aof_buffer.submitted_bytes
             self._synced_ms = now_ms if self.is_sync_wanted else self._synced_ms
-        if not (policy is EVERYSEC and self.job is SYNC and self._aof_buffer.pending):
+        if not (policy is EVERYSEC and self.job is _SYNC and self._aof_buffer.pending):
             self._postponed_ms = None
         elif self._postponed_ms is None:
             self._postponed_ms = now_ms
@@ -188,13 +190,13 @@ class AofQueue:
             aof_buffer.pending = new_buffer(0)
         aof_buffer.submitted_bytes, self.written, self._is_backing_off = mark.end_bytes, mark, False
         if self._enter(_WRITTEN, ""):
-            return PUBLISH_ERROR, RELEASE
-        return (RELEASE,) if policy is PAUSED or (policy is ALWAYS and not self.has_base) else ()
+            return PUBLISH_ERROR, _RELEASE
+        return (_RELEASE,) if policy is PAUSED or (policy is ALWAYS and not self.has_base) else ()
 
     def succeeded(self) -> tuple[Effect, ...]:
         """The running job has stored its target."""
         event, mark = _SUCCESS[self.job], self.target
-        if self.batch is not None or self.job is CUT:
+        if self.batch is not None or self.job is _CUT:
             self._is_backing_off = False
         self._end_job()
         return self.synced(event, mark)
@@ -204,9 +206,9 @@ class AofQueue:
         aof_buffer, has_changed = self._aof_buffer, self._enter(event, "")
         if mark.end_bytes >= self.written.end_bytes:
             self.written = mark
-        effects: tuple[Effect, ...] = (RELEASE,)
+        effects: tuple[Effect, ...] = (_RELEASE,)
         if self.has_base and mark.end_bytes >= aof_buffer.stored_bytes:
-            self.stored, aof_buffer.stored_bytes, effects = mark, mark.end_bytes, (RECORD, RELEASE)
+            self.stored, aof_buffer.stored_bytes, effects = mark, mark.end_bytes, (_RECORD, _RELEASE)
         if self.is_sync_wanted:
             self.is_sync_wanted, effects = False, (*effects, CONFIRM)
         return (PUBLISH_ERROR, *effects) if has_changed else effects
@@ -230,7 +232,7 @@ class AofQueue:
             aof_buffer.gaps += 1
             self.is_sync_wanted, self._synced_ms = False, now_ms
             self._enter(Event.SYNC_FAIL, reason)
-            return PUBLISH_ERROR, RELEASE
+            return PUBLISH_ERROR, _RELEASE
         if not aof_buffer.error:
             self._failed_bytes = len(aof_buffer.pending)
         self._enter(Event.WRITE_FAIL, reason)
@@ -238,7 +240,7 @@ class AofQueue:
             return self._close()
         self._is_backing_off, self._retry_ms = True, now_ms + RETRY_MS
         self.lacks_acknowledged |= not delays_replies(policy)
-        return PUBLISH_ERROR, RELEASE
+        return PUBLISH_ERROR, _RELEASE
 
     def restart(self, event: Event, reason: str = "") -> tuple[Effect, ...]:
         """ENABLE, GIVE_UP or CLOSE, after which the present files take no more writes."""
@@ -246,7 +248,7 @@ class AofQueue:
         return self._close()
 
     def policy_changed(self) -> tuple[Effect, ...]:
-        return PUBLISH_ERROR, RELEASE
+        return PUBLISH_ERROR, _RELEASE
 
     def skip_to(self, end_bytes: int) -> None:
         """Discards the writes that a new base file, or the file after it, has already."""
@@ -261,10 +263,10 @@ class AofQueue:
         self._aof_buffer.submitted_bytes = self._aof_buffer.appended_bytes
         self._aof_buffer.pending.clear()
         self.is_cut_wanted, self._is_backing_off, self.limit_bytes = False, False, -1
-        return CLOSE_FILES, PUBLISH_ERROR, RELEASE
+        return CLOSE_FILES, PUBLISH_ERROR, _RELEASE
 
     def _end_job(self) -> None:
-        self.job, self.target, self.batch, self._aof_buffer.storing_bytes = IDLE, NO_MARK, None, 0
+        self.job, self.target, self.batch, self._aof_buffer.storing_bytes = _IDLE, NO_MARK, None, 0
 
     def _enter(self, event: Event, reason: str) -> bool:
         """Returns whether the state has changed."""

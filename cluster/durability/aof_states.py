@@ -49,6 +49,8 @@ class Event(StrEnum):
 
 
 NO, EVERYSEC, PAUSED, ALWAYS = Policy
+_NO, _EVERYSEC, _PAUSED, _ALWAYS = Policy
+"""C variables in the compiled build."""
 OFF, NO_BASE, DROPPED, ON, FAILING, SUSPECT = State
 WITH_BASE: Final = frozenset((ON, FAILING, SUSPECT))
 WITH_ERROR: Final = frozenset((DROPPED, FAILING, SUSPECT))
@@ -79,9 +81,9 @@ def policy_of(settings: dict[str, Any], has_child: bool) -> Policy:
     if name[0] == "a":  # Compiled code compares a character without a call.
         # Write acks count on the disk, so they allow no pause.
         has_acks = is_paused and settings["cluster_enabled"] and settings["cluster_write_acks"] != 0
-        return PAUSED if is_paused and not has_acks else ALWAYS
-    return EVERYSEC if name[0] == "e" and not is_paused else NO
+        return _PAUSED if is_paused and not has_acks else _ALWAYS
+    return _EVERYSEC if name[0] == "e" and not is_paused else _NO
 
 
 def delays_replies(policy: Policy) -> bool:
-    return policy is ALWAYS or policy is PAUSED
+    return policy is _ALWAYS or policy is _PAUSED

@@ -12,6 +12,7 @@ from starling.cluster.server.event_loop cimport LoopStatistics
 from starling.cluster.server.server cimport Server
 
 cdef Py_ssize_t _LATENCY_NS_MIN
+cdef object IDLE, WRITE, SYNC, CUT, ABANDON, ALWAYS, PAUSED, RECORD, CLOSE_FILES, PUBLISH_ERROR, CONFIRM
 
 
 @cython.final
