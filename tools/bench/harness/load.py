@@ -103,6 +103,8 @@ class Load:
 
     def send(self, port: int, count: int, *access: str) -> float:
         """Sends `count` requests, and returns the seconds that they took."""
+        # If the last pipeline overshoots `-n`, redis-benchmark may end with "All clients disconnected".
+        count += -count % self.pipeline
         options = f"-n {count} -P {self.pipeline} -c {self.clients} -r {self.keys} --csv".split()
         return count / float(run_benchmark(["-p", str(port), *access, *options, *self.args])["rps"])
 

@@ -44,6 +44,14 @@ def test_connection_time_is_excluded_from_the_result(monkeypatch: pytest.MonkeyP
     assert counts[-2] == 50
 
 
+@pytest.mark.parametrize(("count", "sent"), [(42, "48"), (48, "48")])
+def test_only_whole_pipelines_are_requested(monkeypatch: pytest.MonkeyPatch, count: int, sent: str) -> None:
+    asked: list[str] = []
+    monkeypatch.setattr(load, "run_benchmark", lambda args: asked.extend(args) or {"rps": "1"})
+    Load("SET", ["SET"], 1, pipeline=16).send(7000, count)
+    assert asked[asked.index("-n") + 1] == sent
+
+
 @pytest.mark.parametrize("text", ["", "WARNING: Could not fetch server CONFIG\n", CSV.splitlines()[0]])
 def test_output_without_a_result_row_is_an_error(text: str) -> None:
     with pytest.raises(AdminError, match="printed no results"):
