@@ -7,7 +7,7 @@ it may hang on a network file system.
 from __future__ import annotations
 
 from starling.cluster.durability.aof_queue import CUT
-from starling.cluster.durability.disk_space import DiskSpace
+from starling.cluster.durability.disk_space import DiskSpace, Rewrites
 from starling.cluster.node.persistence.aof.cut import start_work
 from starling.cluster.node.persistence.aof.rewrite import AofRewriter
 from starling.cluster.node.persistence.aof.writer import ERROR_LOG_INTERVAL_MS, AofWriter
@@ -66,28 +66,29 @@ class AofWatch:
                 self._log("warning", f"{lost} has been deleted, replaced or cut. Writing a new AOF.")
                 self._rewriter.replace_lost_files(f"{lost} is lost, and a new AOF is not complete yet")
             else:
-                self._plan(free_bytes, is_rewriting=was_rewriting or self._rewriter.is_running)
+                self._limit(free_bytes, is_rewriting=was_rewriting or self._rewriter.is_running)
 
         self._is_checking, self._due_ms = True, now_ms + INTERVAL_MS
         start_work(self._world, check, checked, file)
 
-    def _plan(self, free_bytes: int | None, *, is_rewriting: bool) -> None:
+    def _limit(self, free_bytes: int | None, *, is_rewriting: bool) -> None:
         aof, rewriter = self._aof, self._rewriter
         if free_bytes is None or not self._server.options.auto_aof_rewrite_percentage:
             aof.limit_writes(None)
             return
+        rewrites = Rewrites(
+            is_running=is_rewriting, is_scheduled=rewriter.is_scheduled, has_failed=not rewriter.last_ok
+        )
         space = DiskSpace(free_bytes, aof.size_bytes, rewriter.next_base_bytes())
-        is_under_way = is_rewriting or (rewriter.is_scheduled and space.needs_rewrite)
-        if not rewriter.last_ok:
-            aof.limit_writes(None)
-        elif not is_under_way or space.is_ample or aof.queue.limit_bytes < 0:
-            aof.limit_writes(space.allowed_bytes)
-        elif aof.queue.is_at_limit():  # A rewrite keeps the space that was left for it.
+        plan = space.plan(rewrites, has_limit=aof.queue.limit_bytes >= 0)
+        if not plan.keeps_limit:
+            aof.limit_writes(plan.allowed_bytes)
+        elif aof.queue.is_at_limit():
             self._log_throttled(
                 "warning", "Writes wait for the AOF rewrite, because the disk is nearly full."
             )
         # The files that an earlier rewrite has kept for replicas go first.
-        if space.needs_rewrite and not (is_under_way or aof.backlog.free_disk()):
+        if plan.starts_rewrite and not aof.backlog.free_disk():
             self._log(
                 "notice", f"Starting automatic rewriting of AOF, because only {free_bytes} bytes are free"
             )
