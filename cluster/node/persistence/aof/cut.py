@@ -7,12 +7,12 @@ import errno
 from collections.abc import Callable
 from dataclasses import dataclass
 
+from starling.cluster.durability.aof_queue import RETRY_MS
 from starling.cluster.node.persistence.directory.aof_folder import AofFolder
 from starling.cluster.node.runtime.errors import RESOURCE_ERRORS, error_text
 from starling.cluster.node.world import AppendFile, Wait, World
 from starling.protocol.aof_manifest import Manifest
 
-RETRY_MS = 1000
 _PART_BYTES = 1 << 20
 
 Work = Callable[[], None]
@@ -111,7 +111,7 @@ class AofInstaller:
 
         def ended(failure: str) -> None:
             self.is_busy = False
-            self._folder.history_deleted(OSError(failure) if failure else None)
+            self._folder.history_deleted(failure)
             done()
 
         if work := self._folder.history_deletion():

@@ -6,12 +6,11 @@ fsynced, and never ahead of the AOF, so a power cut can only make it prove less.
 
 from __future__ import annotations
 
-from contextlib import suppress
 from zlib import crc32
 
+from starling.cluster.node.persistence.aof.cut import start_work
 from starling.cluster.node.persistence.aof.writer import AofWriter
 from starling.cluster.node.persistence.directory.owner_file import fingerprint
-from starling.cluster.node.runtime.errors import RESOURCE_ERRORS
 from starling.cluster.node.world import Files, Wait, World
 
 SUFFIX = ".0.synced"
@@ -41,8 +40,8 @@ class SyncedEnd:
 
     def __init__(self, world: World, aof: AofWriter) -> None:
         self._world, self._aof, self._folder = world, aof, aof.folder
-        self._wait: Wait | None = None
-        self._due_ms = 0
+        self._wait: Wait = lambda _: None
+        self._is_running, self._due_ms = False, 0
         self._settled: tuple[str, int] | None = None
         """The last file and the AOF's size when there was last nothing more to record."""
 
@@ -51,15 +50,13 @@ class SyncedEnd:
             self._start(is_final=False)
 
     def close(self) -> None:
-        if self._wait is not None:
-            self._wait(_INTERVAL_MS)
+        self._wait(_INTERVAL_MS)
         self._start(is_final=True)
-        if self._wait is not None:
-            self._wait(_INTERVAL_MS)
+        self._wait(_INTERVAL_MS)
 
     def _start(self, *, is_final: bool) -> None:
         files, folder = self._world.files, self._folder
-        if self._wait is not None or not folder.manifest.increments or not self._aof.size_bytes:
+        if self._is_running or not folder.manifest.increments or not self._aof.size_bytes:
             return
         paths = [folder.path(each.name) for each in folder.manifest.files]
         name, state = folder.path(folder.prefix + SUFFIX), (paths[-1], self._aof.size_bytes)
@@ -77,9 +74,8 @@ class SyncedEnd:
                 files.replace(name, data, durable=False)
             is_settled = synced_bytes in (None, size_bytes)
 
-        def ended(_error: Exception | None) -> None:
-            self._wait, self._settled = None, state if is_settled else None
+        def ended(_failure: str) -> None:
+            self._is_running, self._settled = False, state if is_settled else None
 
-        self._due_ms = self._world.now_ms() + _INTERVAL_MS
-        with suppress(*RESOURCE_ERRORS):
-            self._wait = self._world.in_background(work, ended)
+        self._is_running, self._due_ms = True, self._world.now_ms() + _INTERVAL_MS
+        self._wait = start_work(self._world, work, ended)

@@ -244,9 +244,9 @@ class AofFolder:
                 self.sync()
                 work()
             except RESOURCE_ERRORS as error:
-                self.history_deleted(error)
+                self.history_deleted(error_text(error))
             else:
-                self.history_deleted(None)
+                self.history_deleted("")
 
     def history_deletion(self) -> Callable[[], None] | None:
         """Returns the work of deleting obsolete files, if any. Pass its outcome to history_deleted()."""
@@ -266,8 +266,8 @@ class AofFolder:
 
         return work
 
-    def history_deleted(self, error: Exception | None) -> None:
-        if error is None:
+    def history_deleted(self, failure: str) -> None:
+        if not failure:
             self.manifest.history = [each for each in self.manifest.history if each not in self._deleting]
         else:
-            self._log("warning", f"Error removing a history file of the AOF: {error_text(error)}")
+            self._log("warning", f"Error removing a history file of the AOF: {failure}")
