@@ -62,6 +62,8 @@ C_FLAGS = [
     "-O2", "-fno-plt", "-ffunction-sections", "-g0", "-w", "-Wno-all", "-DCYTHON_CLINE_IN_TRACEBACK=0",
     # On ARM64, a fused multiply-add would round coordinates and distances differently from Redis and Python.
     "-ffp-contract=off",
+    # Python 3.15 asks for frame pointers, which each of a request's many small functions would set up.
+    "-fomit-frame-pointer", "-momit-leaf-frame-pointer",
 ]  # fmt: skip
 """The modules mostly call the Python runtime, and -fno-plt saves a jump in each such call. -w only hides
 warnings; without -Wno-all, GCC still spends a tenth of its time on finding them.
@@ -91,6 +93,39 @@ __attribute__((cold)) static void __Pyx_AddTraceback(const char *, int, int, con
 """
 """Precedes each module. Every error exit adds a traceback, so GCC moves those exits to pages of their own."""
 
+GLOBAL_LOOKUP = "#define __Pyx_GetModuleGlobalName(var, name)  (var) = __Pyx__GetModuleGlobalName(name)\n"
+CACHED_GLOBAL_LOOKUP = """\
+typedef struct { uint64_t version; PyObject *value; } starling_Global;
+__attribute__((weak, visibility("hidden"))) uint64_t starling_globals_version = 1;
+__attribute__((weak, visibility("hidden"))) int starling_globals_watcher = -1;
+static PyObject *__Pyx__GetModuleGlobalName(PyObject *name);
+
+static int starling_globals_change(PyDict_WatchEvent event, PyObject *dict, PyObject *key, PyObject *value) {
+    starling_globals_version++;
+    return 0;
+}
+
+__attribute__((noinline, cold))
+static PyObject *starling_find_global(starling_Global *cached, PyObject *globals, PyObject *name) {
+    if (starling_globals_watcher < 0)
+        starling_globals_watcher = PyDict_AddWatcher(starling_globals_change);
+    if (starling_globals_watcher < 0 || PyDict_Watch(starling_globals_watcher, globals) < 0)
+        return NULL;
+    if ((cached->value = PyDict_GetItem(globals, name)))
+        cached->version = starling_globals_version;
+    return __Pyx__GetModuleGlobalName(name);
+}
+
+#define __Pyx_GetModuleGlobalName(var, name) do { \\
+    static starling_Global cached; \\
+    (var) = likely(cached.version == starling_globals_version) \\
+        ? Py_NewRef(cached.value) : starling_find_global(&cached, __pyx_mstate_global->__pyx_d, name); \\
+} while (0)
+"""
+"""Python no longer has the dict versions by which Cython cached global names, so each use would search the
+module's dict. This keeps the last result at each place until a global of any compiled module changes.
+"""
+
 FULLY_OPTIMIZED = (
     *CYTHON,
     "starling.cluster.commands.bloom.",
@@ -106,7 +141,9 @@ FULLY_OPTIMIZED = (
     "starling.cluster.search.text.occurrences",
     "starling.cluster.search.text.patterns",
     "starling.cluster.server.aof_buffer",
+    "starling.cluster.server.context",
     "starling.cluster.server.stored_writes",
+    "starling.cluster.spec.command",
     "starling.cluster.store.bloom.",
     "starling.cluster.store.json.",
     "starling.cluster.store.keyspace",
@@ -239,9 +276,12 @@ def to_c() -> dict[str, str]:
     # With the default threshold, garbage collection takes a fifth of Cython's time.
     pool = ProcessPoolExecutor(initializer=gc.set_threshold, initargs=(500_000,))
     with chdir(staged_sources()), pool:
-        return {
-            each.name: each.sources[0] for (each,) in in_parallel("Translating to C", pool, translate, wanted)
-        }
+        found = in_parallel("Translating to C", pool, translate, wanted)
+    for (each,) in found:
+        path = Path(each.sources[0])
+        if GLOBAL_LOOKUP in (text := path.read_text()):
+            path.write_text(text.replace(GLOBAL_LOOKUP, CACHED_GLOBAL_LOOKUP))
+    return {each.name: each.sources[0] for (each,) in found}
 
 
 def in_parallel(step: str, pool: Executor, work: Callable[[Any], Any], modules: list[Any]) -> list[Any]:

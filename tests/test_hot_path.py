@@ -103,3 +103,17 @@ def test_both_builds_behave_identically(seed: int) -> None:
     }
     ours, theirs = (out.splitlines() for out, _ in printed.values())
     assert [pair for pair in zip(ours, theirs, strict=True) if pair[0] != pair[1]][:3] == []
+
+
+def test_compiled_code_sees_each_change_of_a_global(monkeypatch: pytest.MonkeyPatch) -> None:
+    """setup.py makes it cache them."""
+    table = import_module("starling.cluster.engine.command_table")
+    spec = table.COMMANDS[b"get"]
+    assert not table.is_custom(spec)
+    monkeypatch.setattr(table, "BUILT_IN", frozenset())
+    assert table.is_custom(spec)
+    monkeypatch.delattr(table, "BUILT_IN")
+    with pytest.raises(NameError):
+        table.is_custom(spec)
+    monkeypatch.undo()
+    assert not table.is_custom(spec)
