@@ -13,6 +13,7 @@ from libc.limits cimport INT_MAX, LLONG_MIN
 from libc.string cimport memcpy, strlen
 
 from starling.protocol.doubles cimport DOUBLE_BYTES_MAX, write_double
+from starling.protocol.resp.fast_reader cimport argument
 from starling.protocol.resp.primitives cimport digits
 
 from lupa import lua51
@@ -321,7 +322,7 @@ cdef list arguments(State lua):
         kind = api.type(lua, index)
         if kind == STRING:
             text = api.tolstring(lua, index, &size)
-            argv.append(PyBytes_FromStringAndSize(text, size))
+            argv.append(argument(index - 1, text, size))
         elif kind != NUMBER:
             return None
         else:

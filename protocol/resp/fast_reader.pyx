@@ -3,17 +3,46 @@
 
 from cpython.bytearray cimport PyByteArray_AS_STRING
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
-from cpython.list cimport PyList_New, PyList_SET_ITEM
-from cpython.object cimport Py_SIZE
-from cpython.ref cimport Py_INCREF
-from libc.string cimport memcmp, memcpy
+from cpython.list cimport PyList_GET_ITEM, PyList_GET_SIZE, PyList_New, PyList_SET_ITEM
+from cpython.object cimport Py_SIZE, PyObject
+from cpython.ref cimport Py_INCREF, Py_XDECREF
+from libc.string cimport memcpy, memset
+
+cdef extern from "Python.h":
+    """
+    static inline void starling_reset_bytes(PyObject *text, Py_ssize_t size) {
+        Py_SET_SIZE(text, size);
+        ((PyBytesObject *)text)->ob_shash = -1;
+        ((PyBytesObject *)text)->ob_sval[size] = 0;
+    }
+    """
+    void reset_bytes "starling_reset_bytes" (PyObject* text, Py_ssize_t size)
+    Py_ssize_t Py_REFCNT(PyObject* value)
 
 cdef enum:
     ARGS_MAX = 1024
     DIGITS_MAX = 9
     NAMES = 256
     NAME_BYTES_MAX = 16
+    SPARES = 32  # for each number of arguments
+    SPARE_ARGS_MAX = 6
+    SPARE_BYTES_MAX = 319
+    PADDING = 15  # A bytes object with a size of 16n + 15 fills its size class of the allocator.
 
+
+cdef struct Span:
+    const char* start
+    Py_ssize_t size
+
+
+# Allocating and freeing a request costs more than executing a GET. So the parser keeps the objects of some short
+# requests, and overwrites each one that nothing else refers to any more.
+cdef struct Spare:
+    PyObject* argv
+    PyObject* args[SPARE_ARGS_MAX]  # Only these are known to have padding.
+
+cdef Spare spares[SPARE_ARGS_MAX + 1][SPARES]
+cdef Span spans[ARGS_MAX]
 cdef list names = [b""] * NAMES
 cdef dict interned = {}
 
@@ -23,21 +52,86 @@ def intern_name(bytes command_name):
     return interned.setdefault(command_name, command_name)
 
 
-cdef inline bytes name(const char* at, Py_ssize_t size):
-    """Returns a request's command name from a small cache.
+cdef inline PyObject* name(const char* at, Py_ssize_t size) except NULL:
+    """Returns a request's command name from a small cache, which holds the reference.
 
     A few commands make up most requests, and a reused bytes object has its hash already computed.
     """
-    cdef Py_ssize_t index
-    cdef bytes known
-    if not 0 < size <= NAME_BYTES_MAX:
-        return PyBytes_FromStringAndSize(at, size)
+    cdef Py_ssize_t index, letter
+    cdef PyObject* known
     index = (at[0] * 5 + at[size > 1] * 29 + at[size >> 1] * 3 + at[size - 1] * 17 + size) & (NAMES - 1)
-    known = <bytes>names[index]
-    if PyBytes_GET_SIZE(known) != size or memcmp(PyBytes_AS_STRING(known), at, size):
-        known = PyBytes_FromStringAndSize(at, size)
-        known = names[index] = interned.get(known, known)
+    known = PyList_GET_ITEM(names, index)
+    if PyBytes_GET_SIZE(<object>known) != size:
+        return new_name(index, at, size)
+    for letter in range(size):
+        if PyBytes_AS_STRING(<object>known)[letter] != at[letter]:
+            return new_name(index, at, size)
     return known
+
+
+cdef PyObject* new_name(Py_ssize_t index, const char* at, Py_ssize_t size) except NULL:
+    cdef bytes text = PyBytes_FromStringAndSize(at, size)
+    names[index] = interned.get(text, text)
+    return PyList_GET_ITEM(names, index)
+
+
+cdef bytes argument(Py_ssize_t index, const char* at, Py_ssize_t size):
+    """Returns the argument with this index in a request."""
+    if index or not 0 < size <= NAME_BYTES_MAX:
+        return PyBytes_FromStringAndSize(at, size)
+    return <bytes>name(at, size)
+
+
+cdef list new_request(Py_ssize_t count):
+    cdef list argv = PyList_New(count)
+    cdef Py_ssize_t index
+    for index in range(count):
+        put(<PyObject*>argv, index, argument(index, spans[index].start, spans[index].size))
+    return argv
+
+
+cdef inline void put(PyObject* argv, Py_ssize_t index, object arg) noexcept:
+    cdef PyObject* old = PyList_GET_ITEM(<object>argv, index)
+    Py_INCREF(arg)  # PyList_SET_ITEM steals a reference
+    PyList_SET_ITEM(<object>argv, index, arg)
+    Py_XDECREF(old)
+
+
+cdef inline void keep(PyObject** place, object value) noexcept:
+    cdef PyObject* old = place[0]
+    Py_INCREF(value)
+    place[0] = <PyObject*>value
+    Py_XDECREF(old)
+
+
+cdef int renew_argument(Spare* spare, Py_ssize_t index, Py_ssize_t size) except -1:
+    keep(&spare.args[index], PyBytes_FromStringAndSize(NULL, size | PADDING))
+    put(spare.argv, index, <object>spare.args[index])
+    return 0
+
+
+cdef inline int refill(Spare* spare, Py_ssize_t count) except -1:
+    cdef Py_ssize_t index, size
+    cdef PyObject* arg
+    if spare.argv == NULL or Py_REFCNT(spare.argv) != 1 or PyList_GET_SIZE(<object>spare.argv) != count:
+        keep(&spare.argv, [None] * count)
+    arg = name(spans[0].start, spans[0].size)
+    if arg != PyList_GET_ITEM(<object>spare.argv, 0):
+        put(spare.argv, 0, <object>arg)
+    for index in range(1, count):
+        size, arg = spans[index].size, spare.args[index]
+        if size <= 1:  # Python shares these.
+            put(spare.argv, index, PyBytes_FromStringAndSize(spans[index].start, size))
+            continue
+        if (
+            arg != PyList_GET_ITEM(<object>spare.argv, index)
+            or Py_REFCNT(arg) != 2
+            or PyBytes_GET_SIZE(<object>arg) | PADDING != size | PADDING
+        ):
+            renew_argument(spare, index, size)
+        reset_bytes(spare.args[index], size)
+        memcpy(PyBytes_AS_STRING(<object>spare.args[index]), spans[index].start, size)
+    return 0
 
 
 cdef inline const char* number(const char* at, const char* end, char mark, Py_ssize_t* value) noexcept:
@@ -53,6 +147,9 @@ cdef inline const char* number(const char* at, const char* end, char mark, Py_ss
     if at[2] == c"\r" and at[3] == c"\n" and c"0" <= at[1] <= c"9":  # Most numbers have one digit.
         value[0] = at[1] - c"0"
         return at + 4
+    if end - at > 4 and at[3] == c"\r" and at[4] == c"\n" and c"1" <= at[1] <= c"9" and c"0" <= at[2] <= c"9":
+        value[0] = (at[1] - c"0") * 10 + (at[2] - c"0")
+        return at + 5
     at = start
     while at < end and at - start <= DIGITS_MAX and c"0" <= at[0] <= c"9":
         read = read * 10 + (at[0] - c"0")
@@ -74,23 +171,33 @@ cpdef Py_ssize_t read_plain(object data, Py_ssize_t start, list found) except -1
     cdef const char* end = first + Py_SIZE(data)
     cdef const char* taken = first + start
     cdef const char* at
-    cdef Py_ssize_t count, size, index
-    cdef list argv
-    cdef bytes arg
+    cdef Py_ssize_t count, size, index, largest
+    cdef Spare* spare
+    cdef unsigned char[SPARE_ARGS_MAX + 1] used
+    memset(used, 0, sizeof(used))
     while True:
         at = number(taken, end, c"*", &count)
         if at == NULL or not 0 < count <= ARGS_MAX:
             return taken - first
-        argv = PyList_New(count)
+        largest = 0
         for index in range(count):
             at = number(at, end, c"$", &size)
             if at == NULL or end - at < size + 2 or at[size] != c"\r" or at[size + 1] != c"\n":
                 return taken - first
-            arg = PyBytes_FromStringAndSize(at, size) if index else name(at, size)
-            Py_INCREF(arg)  # PyList_SET_ITEM steals a reference
-            PyList_SET_ITEM(argv, index, arg)
+            spans[index].start, spans[index].size, largest = at, size, max(largest, size)
             at += size + 2
-        found.append(argv)
+        if (
+            count <= SPARE_ARGS_MAX
+            and used[count] < SPARES
+            and largest <= SPARE_BYTES_MAX
+            and 0 < spans[0].size <= NAME_BYTES_MAX
+        ):
+            spare = &spares[count][used[count]]
+            used[count] += 1
+            refill(spare, count)
+            found.append(<object>spare.argv)
+        else:
+            found.append(new_request(count))
         taken = at
 
 
@@ -111,7 +218,7 @@ cpdef Py_ssize_t read_arguments(
         at = number(first + start, end, c"$", &size)
         if at == NULL or size > size_max or end - at < size + 2:
             break
-        argv.append(PyBytes_FromStringAndSize(at, size) if argv else name(at, size))
+        argv.append(argument(len(argv), at, size))
         start = at + size + 2 - first
         count -= 1
     return start

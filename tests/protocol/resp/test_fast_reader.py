@@ -25,6 +25,33 @@ def test_only_complete_requests_are_consumed(argvs: list[list[bytes]], cut: int)
     assert taken == sum(len(encode_command(argv)) for argv in found)
 
 
+_ARGUMENTS = st.builds(lambda letter, size: letter * size, st.sampled_from([b"a", b"b"]), st.integers(0, 340))
+
+
+@given(
+    st.lists(
+        st.tuples(st.lists(st.lists(_ARGUMENTS, min_size=1, max_size=7), max_size=40), st.integers(0, 3))
+    )
+)
+@pytest.mark.slow
+def test_later_input_changes_no_request_or_argument_that_is_still_in_use(reads) -> None:
+    """The compiled parser reuses the objects of earlier requests."""
+    kept = []
+    for requests, use in reads:
+        found, _ = read(b"".join(map(encode_command, requests)))
+        assert found == requests
+        assert [[*map(hash, argv)] for argv in found] == [[*map(hash, argv)] for argv in requests]
+        for argv, expected in zip(found, requests, strict=True):
+            if use == 1:
+                kept.append((argv, expected))
+            elif use == 2:
+                kept.append((argv[-1], expected[-1]))
+            elif use == 3:  # A custom command may edit its request.
+                argv[1:] = [bytes(bytearray(17))] * (len(argv[-1]) % 6)
+        found = argv = None
+    assert [each for each, expected in kept if each != expected] == []
+
+
 def test_all_canonical_requests_are_consumed() -> None:
     requests = [[b"SET", b"key", b"x" * 4000], [b"GET", b""], [b"MGET", *[b"k"] * 1023]]
     data = b"".join(map(encode_command, requests))
