@@ -12,6 +12,7 @@ cdef class CachedScript:
 cdef class Scripts:
     cdef object _runtime, _evictable
     cdef dict _by_name, _by_text
+    cdef CachedScript _last
 
     cpdef touch(self, CachedScript script)
     cpdef CachedScript find_by_source(self, object text)

@@ -43,6 +43,7 @@ class Scripts:
         self._by_text: dict[bytes, CachedScript] = {}
         self._evictable: OrderedDict[bytes, bytes] = OrderedDict()
         """The source of each script that only EVAL has loaded, by SHA-1, least recently used first."""
+        self._last: CachedScript | None = None
 
     def load(self, text: bytes, *, evictable: bool = False) -> CachedScript:
         """Returns the cached script for this source, compiling it first if needed. Raises ScriptError.
@@ -80,6 +81,7 @@ class Scripts:
         for _ in range(count):
             name, text = self._evictable.popitem(last=False)
             del self._by_name[name], self._by_text[text]
+            self._last = None
         return count
 
     def find_by_source(self, text: bytes) -> CachedScript | None:
@@ -88,13 +90,16 @@ class Scripts:
 
     def find(self, name: bytes) -> CachedScript | None:
         """Returns the cached script with this SHA-1, ignoring case, or None."""
-        return self._by_name.get(name) or self._by_name.get(name.lower())
+        if self._last is None or self._last.name != name:  # Comparing is cheaper than hashing.
+            self._last = self._by_name.get(name) or self._by_name.get(name.lower())
+        return self._last
 
     def flush(self) -> None:
         """Empties the cache, for SCRIPT FLUSH."""
         self._by_name.clear()
         self._by_text.clear()
         self._evictable.clear()
+        self._last = None
 
     @property
     def count(self) -> int:

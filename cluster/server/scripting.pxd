@@ -1,6 +1,6 @@
 cimport cython
 
-from starling.cluster.scripting.scripts cimport Scripts
+from starling.cluster.scripting.scripts cimport CachedScript, Scripts
 
 
 @cython.final
@@ -24,4 +24,5 @@ cdef class Scripting:
     cdef public RunningScript running
     cdef public bint is_suspended, allows_noscript
 
+    @cython.locals(script=CachedScript)
     cpdef bint is_brief(self, str command, list argv) except -1

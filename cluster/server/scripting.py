@@ -96,11 +96,11 @@ class Scripting:
 
     def is_brief(self, command: str, argv: list[bytes]) -> bool:
         """Returns whether a request runs a loaded Lua script or function that needs no time slices."""
-        if command in ("fcall", "fcall_ro"):
-            function = self.lua_functions.get(argv[1])
-            return function is not None and function.callback.is_brief
         if command in ("evalsha", "evalsha_ro"):
             script = self.scripts.find(argv[1])
+        elif command in ("fcall", "fcall_ro"):
+            function = self.lua_functions.get(argv[1])
+            return function is not None and function.callback.is_brief
         else:
             script = self.scripts.find_by_source(argv[1]) if command in ("eval", "eval_ro") else None
         return script is not None and script.script.is_brief
