@@ -15,11 +15,13 @@ cdef class DataProof:
     cdef AckLog _acks
     cdef Count _inputs
     cdef str _growing_id
+    cdef bint _may_have_proof
     cdef long long _growing_changes
     cdef public object _core, _is_running
     cdef dict __dict__
 
-    @cython.locals(offset=cython.longlong)
     cpdef aof_synced(self)
+    @cython.locals(offset=cython.longlong)
+    cdef _follow_aof(self)
     cdef bint _is_still_growing(self) except -1
     cdef long long _changes(self) noexcept

@@ -138,6 +138,11 @@ class DataProof:
 
     def aof_synced(self) -> None:
         """Like update(), between an fsync of the AOF and its acks. Usually only the offset has changed."""
+        # Without a backlog the position stands still, and a first proof can wait for the cron.
+        if self._may_have_proof or self._replication.backlog is not None:
+            self._follow_aof()
+
+    def _follow_aof(self) -> None:
         if self._is_still_growing() and (offset := self._aof.synced_position_offset()) >= 0:
             try:
                 self._acks.advance(offset)
@@ -157,7 +162,7 @@ class DataProof:
         return self._inputs.value + self._replication.data_generation + self._aof_buffer.gaps
 
     def tick(self) -> None:
-        self.aof_synced()  # PINGs in the replication stream advance the position without an fsync.
+        self._follow_aof()  # PINGs in the replication stream advance the position without an fsync.
         self._acks.tick()
         if self._options.appendonly:
             self._writes.report()
