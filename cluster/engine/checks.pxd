@@ -4,6 +4,7 @@ from starling.cluster.engine.command_table cimport CommandEntry, common_slot
 from starling.cluster.server.server cimport Server
 from starling.cluster.session.session cimport Session
 from starling.protocol.resp.large_bulks cimport has_large, is_huge
+from starling.protocol.resp.primitives cimport command_bytes
 
 
 @cython.final

@@ -24,6 +24,7 @@ from starling.cluster.spec.errors import LOADING, CommandError
 from starling.protocol.data_state import DAMAGED, DISCARDED, DataState
 from starling.protocol.gossip import slotset
 from starling.protocol.resp.large_bulks import has_large, is_huge
+from starling.protocol.resp.primitives import command_bytes
 from starling.protocol.resp.types import LATER, ErrorReply, Reply
 
 PASS: Final = None
@@ -332,9 +333,9 @@ def check_huge_write(server: Server, request: Request) -> Reply:
     """Refuses a write whose propagation would make the kernel kill this node, or replicas with the same
     limit. As in Redis, `maxmemory` does not cover these buffers.
     """
-    if not is_huge(request.argv) or not (request.any("denyoom") or request.any("runs_scripts")):
+    size_bytes, has_aof = command_bytes(request.argv), server.aof_buffer.is_open
+    if not is_huge(size_bytes) or not (request.any("denyoom") or request.any("runs_scripts")):
         return PASS
-    size_bytes, has_aof = sum(map(len, request.argv)), server.aof_buffer.is_open
     if request.session.queue is not None:
         size_bytes += request.session.queued_bytes
     # The extra quarter is for the file's pages that the kernel has yet to write back.

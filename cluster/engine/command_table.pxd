@@ -14,10 +14,10 @@ cdef class CommandEntry:
     cdef public frozenset flags
     cdef public dict subcommands, hot_subcommands
     cdef public int argc_min, first_arg_index, targets, first_key, last_key, key_step
-    cdef public int count_index, counted_offset, counted_step
+    cdef public int count_index, counted_offset, counted_step, shows
     cdef public bint has_fixed_arity, is_keyed, writes, may_replicate, allowed_in_scripts, runs_scripts, implies_asking, only_reads
     cdef public bint is_atomic, is_denyoom, is_container, is_queued, may_cross_slots, spans_slots, is_search
-    cdef public bint may_be_refused, may_be_refused_in_multi
+    cdef public bint may_be_refused, may_be_refused_in_multi, is_readonly
 
     cpdef bint can_run(self, Py_ssize_t argc) except -1
     cpdef bint is_fanned_out(self, object session) except -1
@@ -31,18 +31,23 @@ cdef class CommandEntry:
 
 
 cdef class CommandTable:
-    cdef public dict specs, hot
-    cdef dict _entries, _containers
+    cdef public dict specs
+    cdef dict _entries, _hot, _containers
+    cdef object _last_name
     cdef bytes _recent_name, _recent_child
-    cdef CommandEntry _recent
+    cdef CommandEntry _last, _recent
     cdef CommandTable _unrenamed
     cdef object _statistics, _adapt_library_command
 
     cpdef CommandEntry find(self, object argv)
     @cython.locals(entry=CommandEntry)
+    cdef CommandEntry _find(self, object argv)
+    @cython.locals(entry=CommandEntry)
     cpdef CommandEntry find_propagated(self, object argv)
     @cython.locals(container=CommandEntry, entry=CommandEntry, name=bytes, child=bytes)
-    cpdef CommandEntry hot_subcommand(self, list argv)
+    cdef CommandEntry _hot_subcommand(self, list argv)
+    @cython.locals(entry=CommandEntry)
+    cpdef CommandEntry hot(self, list argv)
 
 
 @cython.locals(common=cython.int)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from sys import intern
 
 from starling.cluster.commands import BUILT_IN
 from starling.cluster.engine.propagate import ALL, REPLICAS
@@ -89,6 +90,7 @@ class CommandEntry:
         "is_denyoom",
         "is_keyed",
         "is_queued",
+        "is_readonly",
         "is_search",
         "key_finder",
         "key_step",
@@ -101,6 +103,7 @@ class CommandEntry:
         "only_reads",
         "replaced",
         "runs_scripts",
+        "shows",
         "spans_slots",
         "spec",
         "stats",
@@ -114,7 +117,7 @@ class CommandEntry:
     def __init__(self, spec: CommandSpec, stats: CommandStats) -> None:
         self.spec = spec
         self.stats = stats
-        self.name = spec.name
+        self.name = intern(spec.name)  # Comparisons with a constant are then usually by identity.
         self.flags = spec.flags | spec.hidden_flags
         self.argc_min = spec.argc_min
         self.has_fixed_arity = spec.has_fixed_arity
@@ -134,6 +137,9 @@ class CommandEntry:
         )
         self.spans_slots = spec.spans_slots
         self.writes = spec.writes
+        self.is_readonly = "readonly" in self.flags
+        self.shows = -1
+        """Which data the command's reply can show. unsafe_writes.py sets this on first use."""
         self.may_replicate = spec.writes or "may_replicate" in self.flags
         # Pub/sub messages must reach subscribers on replicas, but must not be replayed from the AOF.
         self.targets = REPLICAS if "pubsub" in self.flags else ALL
@@ -255,14 +261,15 @@ class CommandTable:
         """
         self._unrenamed = CommandTable(statistics, (), adapt_library_command) if renamed else None
         self._entries: dict[bytes, CommandEntry] = {}
-        self.hot: dict[bytes, CommandEntry] = {}
+        self._hot: dict[bytes, CommandEntry] = {}
         """A lookup cache for the fast path, on which requests skip the pre-execution checks. A command is
         added on first use, under its uppercase and lowercase names. Protected commands (such as DEBUG) and
         commands with subcommands are never added. Neither is SELECT, whose refusal the slow path records.
         """
         self._containers: dict[bytes, CommandEntry] = {}
         """The same for the commands that have subcommands."""
-        self._recent_name = self._recent_child = b""
+        self._last_name = self._recent_name = self._recent_child = b""
+        self._last: CommandEntry | None = None
         self._recent: CommandEntry | None = None
 
     def add_aliases(self, aliases: dict[bytes, bytes]) -> None:
@@ -280,12 +287,22 @@ class CommandTable:
             entry = self._entries[name] = self._entry(self.specs[name])
             is_checked = "protected" in entry.flags or entry.name == "select"
             if not (entry.subcommands or entry.is_container or is_checked):
-                self.hot[intern_name(name)] = self.hot[intern_name(name.upper())] = entry
+                self._hot[intern_name(name)] = self._hot[intern_name(name.upper())] = entry
             elif entry.subcommands:
                 self._containers[intern_name(name)] = self._containers[intern_name(name.upper())] = entry
         return entry
 
-    def hot_subcommand(self, argv: list[bytes]) -> CommandEntry | None:
+    def hot(self, argv: list[bytes]) -> CommandEntry | None:
+        """Returns the entry of a request that may take the fast path. find() is then quick for it too."""
+        if argv[0] is self._last_name:  # The parser interns the names.
+            return self._last
+        entry = self._hot.get(argv[0])
+        if entry is None:
+            return self._hot_subcommand(argv)
+        self._last_name, self._last = argv[0], entry
+        return entry
+
+    def _hot_subcommand(self, argv: list[bytes]) -> CommandEntry | None:
         """Returns the entry of the request's subcommand, for the fast path that skips the pre-execution
         checks. Returns None if the subcommand is unknown or protected (like DEBUG), or if its parent command
         has not been used yet.
@@ -319,7 +336,10 @@ class CommandTable:
 
     def find(self, argv: Sequence[bytes]) -> CommandEntry | None:
         """Returns the command or subcommand that the request names, or None if it is unknown."""
-        entry = self.hot.get(argv[0])
+        return self._last if argv[0] is self._last_name else self._find(argv)
+
+    def _find(self, argv: Sequence[bytes]) -> CommandEntry | None:
+        entry = self._hot.get(argv[0])
         if entry is not None:
             return entry
         entry = self.get(argv[0])
@@ -329,7 +349,9 @@ class CommandTable:
         """Like find(), for the replication stream and the AOF. The server writes commands such as DEL and
         SELECT there under their original names, whatever `rename-command` says, and never a custom command.
         """
-        entry = self.find(argv)
+        if argv[0] is self._last_name:
+            return self._last
+        entry = self._find(argv)
         if entry is None and self._unrenamed is not None:
             entry = self._unrenamed.find(argv)
         return entry

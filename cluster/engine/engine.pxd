@@ -35,19 +35,18 @@ cdef class Engine:
     cdef Applier _applier, _replayer
     cdef public ScriptCalls script_calls
     cdef Eviction _eviction
-    cdef dict _hot, _postponed
+    cdef dict _postponed
     cdef Clock _clock
     cdef SlotStats _slot_stats
     cdef LoopStatistics _loop
-    cdef object _core, _last_name
-    cdef CommandEntry _last_entry
+    cdef object _core
     cdef public object on_ack
     cdef dict __dict__
     cdef object __weakref__
 
     cpdef Session open(self, address, local_address, deliver, close)
     cpdef close(self, Session session)
-    @cython.locals(entry=CommandEntry, server=Server)
+    @cython.locals(entry=CommandEntry)
     cpdef object serve(self, Session session, list argv)
     @cython.locals(server=Server)
     cpdef object _serve_in_transaction(self, Session session, CommandEntry entry, list argv)

@@ -85,8 +85,6 @@ class Engine:
         self.aliases = {} if renames is None else renames.aliases
         propagation.renamer = None if renames is None else renames.propagated
         self._table.add_aliases(decode_aliases(server.options.archive_replay_aliases))
-        self._hot, self._last_name = self._table.hot, b""
-        self._last_entry: CommandEntry | None = None
         self._sentinel_table = CommandTable(server.statistics)
         self._sentinel_table.specs = SENTINEL_COMMANDS
         self.executor = executor = Executor(server, self._table, propagation)
@@ -134,25 +132,18 @@ class Engine:
         Returns the sentinel LATER if the request is blocked or postponed, so that its reply will come through
         session.finish(). Returns NO_REPLY if nothing is to be sent, as after CLIENT REPLY OFF.
         """
-        name = argv[0]
-        if name is self._last_name:  # The parser interns the names.
-            entry = self._last_entry
-        elif (entry := self._hot.get(name)) is not None:
-            self._last_name, self._last_entry = name, entry
-        else:
-            entry = self._table.hot_subcommand(argv)
-        server = self._server
+        entry = self._table.hot(argv)
         if entry is None or not self._fast_path.allows(session, entry, argv):
             return self._serve_checked(session, argv)
         if self._slot_stats.is_enabled:
             self._slot_stats.prefetch(session.slot)
         if session.queue is not None:
             return self._serve_in_transaction(session, entry, argv)
-        if server.near_limit and not entry.only_reads:
+        if self._server.near_limit and not entry.only_reads:
             if not self._eviction.run():
                 return self._serve_checked(session, argv)
             if entry.is_denyoom:
-                server.memory.wrote(argv)
+                self._server.memory.wrote(argv)
         if entry.runs_scripts:
             return self.script_calls.serve(session, entry, argv)
         return self.executor.call(session, entry, argv)

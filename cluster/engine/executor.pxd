@@ -13,7 +13,6 @@ from starling.cluster.server.slot_stats cimport SlotStats
 from starling.cluster.session.acl.user cimport User
 from starling.cluster.session.session cimport Session
 from starling.cluster.session.waiters cimport Waiters
-from starling.cluster.spec.command cimport CommandStats
 from starling.cluster.store.clock cimport Clock
 from starling.cluster.store.keyspace cimport Keyspace
 from starling.protocol.resp.primitives cimport command_bytes
@@ -38,12 +37,15 @@ cdef class Executor:
     cdef bint _may_write
     cdef public long long ended_ns
 
-    @cython.locals(server=Server, context=Context, stats=CommandStats, began_ns=cython.longlong,
-                   spent_ns=cython.longlong, usec=cython.longlong, dirty=cython.longlong, database=Keyspace,
-                   rewritten=list, outer_rewritten=list, propagation=Propagation)
+    @cython.locals(context=Context, began_ns=cython.longlong, spent_ns=cython.longlong, dirty=cython.longlong,
+                   database=Keyspace, rewritten=list, outer_rewritten=list, has_changed=cython.bint)
     cpdef object call(self, Session session, CommandEntry entry, list argv)
+    @cython.locals(usec=cython.longlong)
+    cdef inline int _record(self, Session session, CommandEntry entry, list argv, long long spent_ns) except -1
     @cython.locals(is_atomic=cython.bint)
-    cdef _end_request(self, Session session, CommandEntry entry, list argv, object reply, long long spent_ns)
+    cdef int _end_request(
+        self, Session session, CommandEntry entry, list argv, object reply, long long spent_ns
+    ) except -1
     @cython.locals(entry=CommandEntry, user=User)
     cpdef object call_from_exec(self, Session session, list argv)
     @cython.locals(client=Session)
@@ -59,4 +61,4 @@ cdef class Executor:
     @cython.locals(has_one_key=cython.bint)
     cdef _track(self, Session session, object mode, CommandEntry entry, list argv)
     @cython.locals(offset=cython.longlong, replicas=cython.longlong)
-    cdef _flush(self, Session session, bint together)
+    cdef int _flush(self, Session session, bint together) except -1

@@ -11,7 +11,7 @@ from starling.cluster.engine.command_table import CommandEntry, CommandTable
 from starling.cluster.engine.failed_calls import recover
 from starling.cluster.engine.fast_path import FastPath
 from starling.cluster.engine.invoke import invoke
-from starling.cluster.engine.propagate import Propagation
+from starling.cluster.engine.propagate import Propagation, QueuedWrite
 from starling.cluster.engine.shard_rules import log_command, log_queued, log_slots
 from starling.cluster.engine.split_reads import count_by_slot, is_split_read
 from starling.cluster.engine.unblocking import Unblocker
@@ -37,7 +37,7 @@ shown. Commands such as EVAL are shown before they run instead, so that a script
 that it calls.
 """
 
-_SavedRequest = tuple[int, Session | None, list[tuple[int, list[bytes], int]], tuple[int, int]]
+_SavedRequest = tuple[int, Session | None, list[QueuedWrite], tuple[int, int]]
 """The state saved while a request's script has yielded to the event loop: the call nesting depth, the client,
 the writes not yet propagated, and the request's start time.
 """
@@ -73,59 +73,67 @@ class Executor:
 
     def call(self, session: Session, entry: CommandEntry, argv: list[bytes]) -> Reply:
         """Runs a handler and returns its reply, updating statistics, MONITOR, replicas and the AOF."""
-        server, propagation = self._server, self._propagation
+        # Each local variable or assignment that holds an object costs the compiled build two counts.
         context: Context = session.context
         context.argv = argv
-        session.last_command = entry.name
-        session.last_interaction_ms = self._clock.monotonic_ms()
-        self._serving, self._may_write = session, entry.writes
-        dirty = server.dirty
+        if session.last_command is not entry.name:
+            session.last_command = entry.name
+        if self._serving is not session:
+            self._serving = session
+        session.last_interaction_ms, self._may_write = self._clock.monotonic_ms(), entry.writes
+        dirty = self._server.dirty
         reply: Reply
-        if server.monitors.sessions and "skip_monitor" in entry.flags:
+        if self._server.monitors.sessions and "skip_monitor" in entry.flags:
             self._feed_monitors(session, entry, argv)
         database = context.db
         database.touches = not session.no_touch or entry.name == "touch"
         began_ns = self._clock.stopwatch_ns()
         # A client's calls share its context, but what a call propagates must not affect any other.
-        outer_rewritten, context.rewritten = context.rewritten, None
-        propagation.depth += 1
+        outer_rewritten = rewritten = context.rewritten
+        if outer_rewritten is not None:
+            context.rewritten = rewritten = None
+        self._propagation.depth += 1
         try:
             reply = invoke(entry.handler, context, argv, entry.first_arg_index)
         except Exception as error:
-            reply = recover(context, entry, error, server.dirty != dirty)
+            reply = recover(context, entry, error, self._server.dirty != dirty)
         finally:
-            propagation.depth -= 1
-            rewritten, context.rewritten = context.rewritten, outer_rewritten
+            self._propagation.depth -= 1
+            if context.rewritten is not None or outer_rewritten is not None:
+                rewritten, context.rewritten = context.rewritten, outer_rewritten
             database.touches = True
         self.ended_ns = self._clock.stopwatch_ns()
-        if entry.targets and (rewritten is not None or server.dirty != dirty) and server.propagates():
-            propagation.add_call(context.db.index, argv, rewritten, entry.targets)
+        has_changed = rewritten is not None or self._server.dirty != dirty
+        if has_changed and entry.targets and self._server.propagates():
+            self._propagation.add_call(context.db.index, argv, rewritten, entry.targets)
         spent_ns = self.ended_ns - began_ns
         self._loop.commands += 1
-        stats = entry.stats
         if reply is LATER and type(session.waiting) is Waiter:
             session.waiting.spent_ns = spent_ns  # The call is recorded when the client is unblocked.
         else:
-            stats.calls += 1
-            stats.spent_ns += spent_ns
-            usec = spent_ns // 1000
-            if usec >= server.slow_threshold_usec:
-                _record_latency(server, session, entry, argv, usec)
-            else:
-                stats.count(usec)
-        if server.monitors.sessions and entry.flags.isdisjoint(HIDDEN_FROM_MONITOR):
+            self._record(session, entry, argv, spent_ns)
+        if self._server.monitors.sessions and entry.flags.isdisjoint(HIDDEN_FROM_MONITOR):
             self._feed_monitors(session, entry, argv)
         if session.tracking is not None:
             self._track(session, session.tracking, entry, argv)
         if type(reply) is ErrorReply:
-            stats.failed_calls += 1
-            server.statistics.count_error(reply)
-        if not propagation.depth:
+            entry.stats.failed_calls += 1
+            self._server.statistics.count_error(reply)
+        if not self._propagation.depth:
             self._end_request(session, entry, argv, reply, spent_ns)
         if began_ns >> 20 != self.ended_ns >> 20:
             # About once a millisecond, so that probes are answered during a long run of short commands.
             handle_signals()
         return reply
+
+    def _record(self, session: Session, entry: CommandEntry, argv: list[bytes], spent_ns: int) -> None:
+        entry.stats.calls += 1
+        entry.stats.spent_ns += spent_ns
+        usec = spent_ns // 1000
+        if usec >= self._server.slow_threshold_usec:
+            _record_latency(self._server, session, entry, argv, usec)
+        else:
+            entry.stats.count(usec)
 
     def _end_request(
         self, session: Session, entry: CommandEntry, argv: list[bytes], reply: Reply, spent_ns: int
@@ -261,13 +269,7 @@ class Executor:
 
     def _record_blocked(self, waiter: Waiter) -> None:
         """Records a blocking command that has ended, with its execution time but not the time it waited."""
-        entry, usec = self._entry_of(waiter), waiter.spent_ns // 1000
-        entry.stats.calls += 1
-        entry.stats.spent_ns += waiter.spent_ns
-        if usec >= self._server.slow_threshold_usec:
-            _record_latency(self._server, waiter.session, entry, waiter.argv, usec)
-        else:
-            entry.stats.count(usec)
+        self._record(waiter.session, self._entry_of(waiter), waiter.argv, waiter.spent_ns)
 
     def _entry_of(self, waiter: Waiter) -> CommandEntry:
         entry = self.table.find(waiter.argv)

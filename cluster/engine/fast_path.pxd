@@ -9,6 +9,7 @@ from starling.cluster.session.acl.user cimport User
 from starling.cluster.session.session cimport Session
 from starling.protocol.keyslot cimport key_slot
 from starling.protocol.resp.large_bulks cimport is_huge
+from starling.protocol.resp.primitives cimport command_bytes
 
 cdef int _NO_KEYS, _SEVERAL_SLOTS
 cdef object _NORMAL
@@ -34,7 +35,7 @@ cdef class FastPath:
     cdef bint _lacks_good_replicas(self) except -1
     cdef bint _reads_here(self, Session session) except -1
     @cython.locals(slot=cython.int)
-    cdef bint _serves_keys(self, Session session, CommandEntry entry, list argv) except -1
+    cdef inline bint _serves_keys(self, Session session, CommandEntry entry, list argv) except -1
     @cython.locals(entry=CommandEntry, slot=cython.int, common=cython.int, argv=list)
     cdef bint _may_run_queue(self, Session session) except -1
     cpdef int with_watched(self, Session session, int slot) except -3

@@ -13,6 +13,7 @@ from starling.cluster.server.server import Server
 from starling.cluster.session.session import NO_KEYS, SEVERAL_SLOTS, Kind, Session
 from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.large_bulks import is_huge
+from starling.protocol.resp.primitives import command_bytes
 
 _NO_KEYS, _SEVERAL_SLOTS, _NORMAL = NO_KEYS, SEVERAL_SLOTS, Kind.NORMAL
 """C constants in the compiled build."""
@@ -34,7 +35,7 @@ class FastPath:
         if not _is_plain(session) or self._server.in_transfer:
             return False
         if not entry.only_reads or session.queue is not None:
-            if not self.allows_writes() or is_huge(argv):
+            if not self.allows_writes() or is_huge(command_bytes(argv)):
                 return False
         elif not (self.allows_reads() and (self._replication.primary is None or self._reads_here(session))):
             return False

@@ -14,12 +14,13 @@ from collections.abc import Callable
 
 from starling.cluster.replication.replication import Replication
 from starling.cluster.server.aof_buffer import AofBuffer
-from starling.protocol.resp.large_bulks import command_pieces, has_large
-from starling.protocol.resp.primitives import encode_command
+from starling.protocol.resp.large_bulks import command_pieces, has_large, is_large
+from starling.protocol.resp.primitives import command_bytes, encode_command
 from starling.protocol.reused_lists import drop_all
 
 _MULTI = encode_command([b"MULTI"])
 _EXEC = encode_command([b"EXEC"])
+_NO_ARGUMENTS: list[bytes] = []
 
 
 _AOF, _REPLICAS, _OBSERVER = 1, 2, 4
@@ -30,6 +31,13 @@ Write = tuple[int, list[bytes]]
 """The index of a database, and a command that has run in it."""
 WriteObserver = Callable[[list[Write]], None]
 Renamer = Callable[[list[bytes], list[list[bytes]] | None], list[list[bytes]] | None]
+
+
+class QueuedWrite:
+    __slots__ = ("argv", "database", "targets")
+
+    def __init__(self) -> None:
+        self.argv, self.database, self.targets = _NO_ARGUMENTS, 0, 0
 
 
 class WriteList:
@@ -54,6 +62,7 @@ class Propagation:
         "_out_of_memory",
         "_replication",
         "_spare",
+        "_spare_write",
         "depth",
         "observer",
         "pending",
@@ -69,9 +78,10 @@ class Propagation:
         self._out_of_memory = out_of_memory
         self._replication = replication
         self._aof_buffer = aof_buffer
-        self.pending: list[tuple[int, list[bytes], int]] = []
-        self._spare: list[tuple[int, list[bytes], int]] | None = None
+        self.pending: list[QueuedWrite] = []
+        self._spare: list[QueuedWrite] | None = None
         """An empty list, which takes turns with `pending`."""
+        self._spare_write: QueuedWrite | None = None
         self.depth = 0
         """The number of nested calls in progress: 0 between requests, 2 or more inside EXEC or a script."""
         self.targets = ALL
@@ -94,7 +104,14 @@ class Propagation:
         """Queues a write of the server itself, such as an expired key's DEL. No script can hold it back."""
         targets = self._wanted(_AOF | _REPLICAS, _AOF | _REPLICAS)
         if targets:
-            self.pending.append((database, argv, targets))
+            self._queue(database, argv, targets)
+
+    def _queue(self, database: int, argv: list[bytes], targets: int) -> None:
+        write, self._spare_write = self._spare_write, None
+        if write is None:
+            write = QueuedWrite()
+        write.database, write.argv, write.targets = database, argv, targets
+        self.pending.append(write)
 
     def add_call(
         self, database: int, argv: list[bytes], rewritten: list[list[bytes]] | None, targets: int
@@ -103,15 +120,13 @@ class Propagation:
         if self.targets != _AOF | _REPLICAS:
             self._replication.note_unpropagated_change()
         targets = self._wanted(targets, self.targets)
-        if not targets:
-            return
-        if self.renamer is not None:
+        if targets and self.renamer is not None:
             rewritten = self.renamer(argv, rewritten)
-        if rewritten is None:
-            self.pending.append((database, argv, targets))
-            return
-        for command in rewritten:
-            self.pending.append((database, command, targets))
+        if targets and rewritten is None:
+            self._queue(database, argv, targets)
+        elif targets and rewritten is not None:
+            for command in rewritten:
+                self._queue(database, command, targets)
 
     def flush(self, together: bool, to_replicas: bool = True) -> None:
         """Appends the queued commands to the replication stream and the AOF.
@@ -125,53 +140,64 @@ class Propagation:
         try:
             self._feed_all(pending, together, to_replicas)
             if to_replicas and self.unsafe.is_kept():
-                for _, argv, _ in pending:
-                    self.unsafe.add(argv)
+                for write in pending:
+                    self.unsafe.add(write.argv)
             if self.observer is not None and to_replicas:
-                writes = [(database, argv) for database, argv, targets in pending if targets & _OBSERVER]
-                if writes:
-                    self.observer(writes)
+                self._show(self.observer, pending)
         except MemoryError:
             self._out_of_memory()
             raise
-        drop_all(pending)
+        self._drop(pending)
         self._spare = pending
+
+    def _drop(self, writes: list[QueuedWrite]) -> None:
+        if writes:
+            self._spare_write = writes[0]
+            self._spare_write.argv = _NO_ARGUMENTS
+        drop_all(writes)
+
+    def _show(self, observer: WriteObserver, pending: list[QueuedWrite]) -> None:
+        writes = [(write.database, write.argv) for write in pending if write.targets & _OBSERVER]
+        if writes:
+            observer(writes)
 
     def flush_applied(self, argv: list[bytes], encoded: bytes) -> None:
         """Appends the writes of a command from our primary to the AOF. Most commands are their own write, so
         their bytes, if given, need no encoding.
         """
-        database, written, targets = self.pending[0]
-        if not encoded or written is not argv or len(self.pending) > 1:
+        write = self.pending[0]
+        if not encoded or write.argv is not argv or len(self.pending) > 1:
             self.flush(together=True, to_replicas=False)
             return
-        drop_all(self.pending)
+        self._drop(self.pending)
         try:
-            self._feed(encoded, database, targets & _AOF)
+            self._feed(encoded, write.database, write.targets & _AOF)
         except MemoryError:
             self._out_of_memory()
             raise
 
-    def _feed_all(
-        self, pending: list[tuple[int, list[bytes], int]], together: bool, to_replicas: bool
-    ) -> None:
+    def _feed_all(self, pending: list[QueuedWrite], together: bool, to_replicas: bool) -> None:
         allowed = _AOF | _REPLICAS if to_replicas else _AOF
-        wraps = together and len(pending) > 1
-        all_targets = 0
-        if wraps:
-            for _, _, targets in pending:
-                all_targets |= targets
-            self._feed(_MULTI, pending[0][0], all_targets & allowed)
-        for database, argv, targets in pending:
-            if not targets & allowed:
-                continue
-            # The AOF must recognize a PUBLISH as a whole, to leave it out (protocol/aof_delta.py).
-            if has_large(argv) and (targets & _AOF or self._replication.unrecorded is None):
-                self._feed_pieces(command_pieces(argv), database, targets & allowed)
-            else:
-                self._feed(encode_command(argv), database, targets & allowed)
-        if wraps:
-            self._feed(_EXEC, pending[-1][0], all_targets & allowed)
+        wrapped = 0
+        if together and len(pending) > 1:
+            for write in pending:
+                wrapped |= write.targets & allowed
+            write = pending[0]
+            self._feed(_MULTI, write.database, wrapped)
+        for write in pending:
+            self._feed_command(write.argv, write.database, write.targets & allowed)
+        if wrapped:
+            self._feed(_EXEC, write.database, wrapped)
+
+    def _feed_command(self, argv: list[bytes], database: int, targets: int) -> None:
+        # The AOF must recognize a PUBLISH as a whole, to leave it out (protocol/aof_delta.py).
+        may_split = targets & _AOF or self._replication.unrecorded is None
+        if targets == _AOF:
+            self._aof_buffer.feed_command(argv, database)
+        elif targets and may_split and is_large(command_bytes(argv)) and has_large(argv):
+            self._feed_pieces(command_pieces(argv), database, targets)
+        elif targets:
+            self._feed(encode_command(argv), database, targets)
 
     def _feed_pieces(self, pieces: list[bytes], database: int, targets: int) -> None:
         self._feed(pieces[0], database, targets)

@@ -21,7 +21,7 @@ cdef long long _NEVER
 cdef class ReplyRules:
     cdef readonly WaitingReplies waiting
     cdef readonly set resent_names
-    cdef object _resends
+    cdef object _resends, _ordinary_command
     cdef Server _server
     cdef Executor _executor
     cdef WriteAcks _acks
@@ -32,17 +32,16 @@ cdef class ReplyRules:
     cdef Replication _replication
     cdef Requirement _writes, _messages
 
-    @cython.locals(is_behind=cython.bint)
-    cdef long long _fed_bytes(self) except *
-    @cython.locals(acks=WriteAcks, aof_bytes=cython.longlong, has_acks=cython.bint, is_done=cython.bint,
+    @cython.locals(aof_bytes=cython.longlong, has_acks=cython.bint, shows_latest=cython.bint,
                    entry=CommandEntry, mark=Mark, calls=Mark, has_written=cython.bint, need=Requirement)
     cpdef Requirement requirement_for(self, Session session, list argv, object reply, long long began_offset,
                                       long long began_count, long long now_ms)
     cpdef bint ends_connection(self, Session session, list argv) except -1
+    cdef bint _is_ending(self, Session session, list argv) except -1
     cpdef note_request(self, Requirement need, Session session, list argv, list queue)
-    @cython.locals(need=Requirement)
-    cdef Requirement _for_write(self, long long offset, long long aof_bytes, bint is_ending)
-    @cython.locals(acks=WriteAcks, awaits_disk=cython.bint, need=Requirement)
+    @cython.locals(need=Requirement, is_ending=cython.bint)
+    cdef Requirement _for_write(self, Session session, list argv, long long offset, long long aof_bytes)
+    @cython.locals(awaits_disk=cython.bint, need=Requirement)
     cdef Requirement _for_read(self, Mark mark, bint has_acks)
     cpdef Requirement for_message(self)
     @cython.locals(need=Requirement)

@@ -47,17 +47,14 @@ class ReplyRules:
         self._writes: Requirement | None = None
         """The writes of a batch share one requirement, and so one place in each connection's queue."""
         self._messages: Requirement | None = None
+        self._ordinary_command = ""
+        """The last command that was found never to end its connection."""
         self._resends = Resends()
         self.resent_names = self._resends.names
         server.buffers.held_reply_bytes, server.queries.await_acks = self._size_bytes, self._await_writes
 
     def _size_bytes(self) -> int:
         return self._unsafe.size_bytes() + self.waiting.size_bytes()
-
-    def _fed_bytes(self) -> int:
-        """Returns the AOF position that a write of this moment waits for, or 0."""
-        is_behind = self._stored.is_behind()
-        return self._aof_buffer.submitted_bytes + len(self._aof_buffer.pending) if is_behind else 0
 
     # What to wait for
 
@@ -76,14 +73,11 @@ class ReplyRules:
         # With RESP3, a subscribed client can read and write too.
         if not (session.kind is _NORMAL or session.kind is _PUBSUB) or reply is _QUEUED:
             return None
-        acks, aof_bytes, calls = self._acks, self._fed_bytes(), self._unsafe.take_calls(session)
-        has_acks = acks.is_on and acks.covers(session, now_ms)
+        aof_bytes, calls = self._stored.awaited_bytes(), self._unsafe.take_calls(session)
+        has_acks = self._acks.is_on and self._acks.covers(session, now_ms)
         if has_acks and session.write_offset != began_offset:
-            is_done = acks.note_write(session.write_offset)
-            if is_done and not aof_bytes:
-                return None
-            return self._for_write(session.write_offset, aof_bytes, self.ends_connection(session, argv))
-        if not aof_bytes and (not has_acks or acks.is_any_read_safe()):
+            return self._for_write(session, argv, session.write_offset, aof_bytes)
+        if not aof_bytes and (not has_acks or self._acks.is_any_read_safe()):
             return None
         # After a delayed EXEC, `argv` is the transaction's last command.
         entry = (
@@ -98,16 +92,18 @@ class ReplyRules:
             return self._for_redirect(self._unsafe.of_keys(entry, argv), has_acks=has_acks)
         if aof_bytes and entry.writes and not entry.is_keyed:
             self._unsafe.add_unlisted()
-        mark = self._unsafe.shown_by(entry, argv, calls)
-        if reply is _NULL_ARRAY and entry.name == "exec":
-            mark = self._unsafe.latest  # It shows that a watched key has been written.
         has_written = aof_bytes != 0 and began_count != self._unsafe.count
+        # A failed EXEC shows that a watched key has been written.
+        shows_latest = (has_written and entry.writes) or (reply is _NULL_ARRAY and entry.name == "exec")
+        mark = self._unsafe.latest if shows_latest else self._unsafe.shown_by(entry, argv, calls)
         if mark is None:
             has_written = has_written and began_count >= 0
             return self._without_data(entry, argv, reply, has_acks=has_acks, has_written=has_written)
-        if has_written and "readonly" not in entry.flags:
+        if has_written and not entry.is_readonly:
             if not has_acks:
-                return self._for_write(-1, aof_bytes, self.ends_connection(session, argv))
+                return self._for_write(session, argv, -1, aof_bytes)
+            if began_count >= 0 and self._acks.is_alone:
+                return self._for_write(session, argv, self._replication.data_offset, aof_bytes)
             mark = self._unsafe.latest  # A script may have written to the AOF alone.
         if self._replication.primary is not None or (
             self._server.is_sharded and entry.is_fanned_out(session)
@@ -116,13 +112,17 @@ class ReplyRules:
         need = self._for_read(mark, has_acks=has_acks)
         # Without a backlog, as on a primary that has never had a replica, no write advances the offset.
         if need is not None and (began_count >= 0 or self._replication.backlog is None):
-            need.may_have_written = began_count != self._unsafe.count and "readonly" not in entry.flags
+            need.may_have_written = began_count != self._unsafe.count and not entry.is_readonly
             need.ends_connection = need.may_have_written and self.ends_connection(session, argv)
         return need
 
     def ends_connection(self, session: Session, argv: list[bytes]) -> bool:
         """Returns whether to close the connection if the outcome of its last request is unknown."""
+        return session.last_command is not self._ordinary_command and self._is_ending(session, argv)
+
+    def _is_ending(self, session: Session, argv: list[bytes]) -> bool:
         if session.last_command not in _MAY_END:
+            self._ordinary_command = session.last_command
             return False
         core = self._server.core
         if session.last_command == "restore-asking":
@@ -157,8 +157,13 @@ class ReplyRules:
         server.statistics.count_error(error)
         return error
 
-    def _for_write(self, offset: int, aof_bytes: int, is_ending: bool) -> Requirement:
-        need = self._writes
+    def _for_write(
+        self, session: Session, argv: list[bytes], offset: int, aof_bytes: int
+    ) -> Requirement | None:
+        """An `offset` of -1 waits for no replica."""
+        if offset >= 0 and self._acks.note_write(offset) and not aof_bytes:
+            return None
+        need, is_ending = self._writes, self.ends_connection(session, argv)
         if need is None or (need.offset < 0) != (offset < 0) or need.ends_connection != is_ending:
             need = self._writes = Requirement(aof_bytes)
             need.writes, need.ends_connection = True, is_ending
@@ -168,13 +173,12 @@ class ReplyRules:
         return need
 
     def _for_read(self, mark: Mark, has_acks: bool) -> Requirement | None:
-        acks = self._acks
         awaits_disk = mark.aof_bytes > self._stored.end_bytes
-        if not (awaits_disk or (has_acks and not acks.may_show(mark.offset))):
+        if not (awaits_disk or (has_acks and not self._acks.may_show(mark.offset))):
             return None
         need = Requirement(mark.aof_bytes)
         if has_acks:
-            acks.hold_read(need, mark.offset)
+            self._acks.hold_read(need, mark.offset)
         return need
 
     def _for_redirect(self, mark: Mark, *, has_acks: bool) -> Requirement | None:
@@ -197,7 +201,7 @@ class ReplyRules:
         # The OK of CLIENT REPLY ON is the only reply to the writes before it.
         if not (has_written or is_probe or (entry.name == "client|reply" and self._stored.is_behind())):
             return None
-        need = Requirement(self._fed_bytes())
+        need = Requirement(self._stored.awaited_bytes())
         need.is_lenient = True
         return need
 
@@ -216,7 +220,7 @@ class ReplyRules:
         self._writes = None
         self._unsafe.end_batch(self._acks.confirmed)
         if (need := self._messages) is not None:
-            self._messages, need.aof_bytes = None, self._fed_bytes()
+            self._messages, need.aof_bytes = None, self._stored.awaited_bytes()
             if not need.aof_bytes or self._replication.aof_failed:
                 self.waiting.release()
 
@@ -225,7 +229,7 @@ class ReplyRules:
         acks, replication = self._acks, self._replication
         if replication.primary is not None:
             return lambda: True  # Reads on a replica never wait.
-        aof_bytes, offset = self._fed_bytes(), acks.await_all_changes() if acks.is_on else -1
+        aof_bytes, offset = self._stored.awaited_bytes(), acks.await_all_changes() if acks.is_on else -1
 
         def is_safe() -> bool:
             is_stored = aof_bytes <= self._stored.end_bytes or replication.aof_failed

@@ -28,7 +28,6 @@ cdef class ScriptCalls:
     cdef Server _server
     cdef Replication _replication
     cdef CommandTable _table
-    cdef dict _hot
     cdef FastPath _fast_path
     cdef Propagation _propagation
     cdef object _retry_postponed, _start, _finish, _on_abandoned, _view
@@ -54,6 +53,7 @@ cdef class ScriptCalls:
                               bint reads_only)
     cdef _end(self)
     cdef _check(self, frozenset flags, Session session, bint reads_only)
+    @cython.locals(client=Session, session=Session)
     cdef _inherit_client(self, Context ctx)
     @cython.locals(entry=CommandEntry)
     cpdef object call(self, list argv)

@@ -38,6 +38,7 @@ from starling.protocol.resp.types import LATER, ErrorReply, Reply
 
 _NO_KEYS, _SEVERAL_SLOTS, _PLAIN_ORIGIN = NO_KEYS, SEVERAL_SLOTS, PLAIN_ORIGIN
 """C constants in the compiled build."""
+_NO_ARGUMENTS: list[bytes] = []
 
 CALLS_PER_YIELD_CHECK = 64
 """After this many redis.call() calls, a script checks whether it must yield to the event loop. A command
@@ -99,7 +100,6 @@ class ScriptCalls:
         self._view: ScriptView | None = None
         self._serving_slots = server.core.serving if server.core is not None else bytearray()
         self._table = table
-        self._hot = table.hot
         self._propagation = propagation
         self._executor, self._fast_path = executor, executor.fast_path
         self._retry_postponed = retry_postponed
@@ -189,7 +189,7 @@ class ScriptCalls:
             reply = Uncertain.REPLACED.error()
         if self._on_abandoned is not None:
             on_abandoned, self._on_abandoned = self._on_abandoned, None
-            writes = [argv for _, argv, _ in self._propagation.pending]
+            writes = [write.argv for write in self._propagation.pending]
             self._propagation.depth, self._propagation.pending = 0, []
             on_abandoned(writes)
             reply = session.rejection = ErrorReply(_ABANDONED)  # It shows no data, so it needs no acks.
@@ -301,7 +301,9 @@ class ScriptCalls:
     def _end(self) -> None:
         self._scripting.running = None
         self._propagation.targets = ALL
-        self._context.argv = self._running.argv = []  # otherwise the last value would outlive its key
+        self._context.argv = self._running.argv = (
+            _NO_ARGUMENTS  # otherwise the last value would outlive its key
+        )
         if self._view is not None and self._sliced_session is None:
             self._unfreeze()
 
@@ -351,7 +353,8 @@ class ScriptCalls:
         session.readonly, session.asking, session.kind = client.readonly, client.asking, client.kind
         session.protocol, session.origin = 2, _PLAIN_ORIGIN
         self._context.client = client
-        self._context.select(ctx.db.index)
+        if self._context.db is not ctx.db:
+            self._context.select(ctx.db.index)
 
     # Callbacks from the Lua runtime
 
@@ -365,7 +368,7 @@ class ScriptCalls:
             killed = self.yield_to_loop()
             if killed is not None:
                 return ErrorReply(killed)
-        entry = self._hot.get(argv[0]) or self._table.find(argv)
+        entry = self._table.find(argv)
         message = UNKNOWN if entry is None else self._check_command(entry, argv)
         reply: Reply
         if message is not None or entry is None:

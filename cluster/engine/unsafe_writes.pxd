@@ -1,12 +1,13 @@
 cimport cython
 
 from starling.cluster.engine.command_table cimport CommandEntry, CommandTable
+from starling.cluster.engine.key_marks cimport KeyMarks
 from starling.cluster.engine.propagate cimport WriteList
 from starling.cluster.replication.replication cimport Replication
 from starling.cluster.server.aof_buffer cimport AofBuffer
 from starling.cluster.server.stored_writes cimport StoredWrites
 
-cdef Py_ssize_t _KEY_OVERHEAD_BYTES
+cdef Py_ssize_t _KEYS_MAX
 cdef int _NO_DATA, _LIBRARIES, _OWN_KEYS, _CALLS, _ANY_KEY
 
 
@@ -29,16 +30,16 @@ cdef class UnsafeWrites(WriteList):
     cdef bint _is_batch_open
     cdef Mark _older_mark, _floor, _calls
     cdef object _caller
-    cdef dict _keys, _older_keys, _scopes
-    cdef Py_ssize_t _key_bytes, _older_key_bytes
+    cdef KeyMarks _keys, _older_keys
 
     cpdef Py_ssize_t size_bytes(self) except -1
     cpdef bint is_kept(self) except -1
-    @cython.locals(entry=CommandEntry, keys=list)
-    cpdef add(self, list argv)
-    cdef _extend_batch(self)
-    @cython.locals(before=Py_ssize_t)
-    cdef _add_key(self, object key)
+    @cython.locals(entry=CommandEntry)
+    cpdef int add(self, list argv) except -1
+    cdef _add_keys(self, list keys)
+    @cython.final
+    cdef inline int _extend_batch(self) except -1
+    cdef _open_batch(self)
     @cython.locals(mark=Mark)
     cpdef end_batch(self, long long confirmed)
     @cython.locals(scope=cython.int)
@@ -50,4 +51,3 @@ cdef class UnsafeWrites(WriteList):
     @cython.locals(mark=Mark)
     cpdef note_call(self, object client, CommandEntry entry, list argv)
     cpdef Mark take_calls(self, object client)
-    cdef int _scope(self, CommandEntry entry) except -1

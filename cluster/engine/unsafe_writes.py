@@ -7,15 +7,15 @@ with `cluster-write-acks`.
 from __future__ import annotations
 
 from starling.cluster.engine.command_table import CommandEntry, CommandTable, is_custom
+from starling.cluster.engine.key_marks import KeyMarks
 from starling.cluster.engine.propagate import WriteList
 from starling.cluster.server.server import Server
 from starling.cluster.session.session import Session
 from starling.cluster.spec.command import CommandSpec
 
-KEYS_MAX = 100_000
+_KEYS_MAX = 100_000
 """Beyond this many, every key counts as written."""
 KEY_LISTINGS = frozenset(("cluster|getkeysinslot", "cluster|countkeysinslot"))
-_KEY_OVERHEAD_BYTES = 96
 _NO_DATA, _LIBRARIES, _OWN_KEYS, _CALLS, _ANY_KEY = 0, 1, 2, 3, 4
 """What a command's reply can show. These are C constants in the compiled build."""
 _SCOPES = {
@@ -60,16 +60,13 @@ class UnsafeWrites(WriteList):
         self.count = 0
         self.latest = self._older_mark = self._floor = Mark(0)
         """`_floor` is the last mark that concerns every key, as after FLUSHALL."""
-        self._keys: dict[bytes, Mark] = {}
-        self._older_keys: dict[bytes, Mark] = {}
-        self._key_bytes = self._older_key_bytes = 0
+        self._keys, self._older_keys = KeyMarks(), KeyMarks()
         self._caller: Session | None = None
         self._calls: Mark | None = None
         """What the calls of that client's transaction or script have seen."""
-        self._scopes: dict[str, int] = {}
 
     def size_bytes(self) -> int:
-        return self._key_bytes + self._older_key_bytes
+        return self._keys.size_bytes() + self._older_keys.size_bytes()
 
     # Writes
 
@@ -78,32 +75,31 @@ class UnsafeWrites(WriteList):
 
     def add(self, argv: list[bytes]) -> None:
         entry = self._table.find_propagated(argv)
-        if entry is not None and not entry.writes:
-            return
-        self._extend_batch()
-        if entry is None or len(self._keys) > KEYS_MAX:
+        if entry is None or (entry.writes and self._keys.count > _KEYS_MAX):
             self.add_all()
-        elif 0 < entry.first_key == entry.last_key < len(argv):
-            self._add_key(argv[entry.first_key])
-        elif keys := entry.keys(argv):
-            for key in keys:
-                self._add_key(key)
-        else:
+        elif entry.writes and 0 < entry.first_key == entry.last_key < len(argv):
+            self._extend_batch()
+            self._keys.put(argv[entry.first_key], self.latest)
+        elif entry.writes:
+            self._add_keys(entry.keys(argv))
+
+    def _add_keys(self, keys: list[bytes]) -> None:
+        self._extend_batch()
+        for key in keys:
+            self._keys.put(key, self.latest)
+        if not keys:
             self.add_all()
 
     def _extend_batch(self) -> None:
         if not self._is_batch_open:
-            self._is_batch_open, self.latest = True, Mark(self.latest.serial + 1)
+            self._open_batch()
         self.count += 1
         self.latest.offset = self._replication.data_offset
         if self._stored.is_awaited():
             self.latest.aof_bytes = self._aof_buffer.data_end_bytes
 
-    def _add_key(self, key: bytes) -> None:
-        before = len(self._keys)
-        self._keys[key] = self.latest
-        if len(self._keys) > before:
-            self._key_bytes += _KEY_OVERHEAD_BYTES + len(key)
+    def _open_batch(self) -> None:
+        self._is_batch_open, self.latest = True, Mark(self.latest.serial + 1)
 
     def add_all(self) -> None:
         """Counts every key as written now."""
@@ -111,7 +107,6 @@ class UnsafeWrites(WriteList):
         self._floor = self._older_mark = self.latest
         self._keys.clear()
         self._older_keys.clear()
-        self._key_bytes = self._older_key_bytes = 0
 
     def add_unlisted(self) -> None:
         """Covers what has reached the AOF buffer without propagation, as the stage of an import does."""
@@ -121,13 +116,12 @@ class UnsafeWrites(WriteList):
     def end_batch(self, confirmed: int) -> None:
         """Takes the offset that all in-sync replicas have reached."""
         self._is_batch_open = False
-        if not (self._key_bytes or self._older_key_bytes):
+        if not (self._keys.count or self._older_keys.count):
             return
         mark = self._older_mark
         if mark.aof_bytes <= self._stored.end_bytes and (mark.offset <= confirmed or not self.has_acks):
             self._older_keys.clear()
             self._keys, self._older_keys, self._older_mark = self._older_keys, self._keys, self.latest
-            self._key_bytes, self._older_key_bytes = 0, self._key_bytes
 
     # Reads
 
@@ -135,7 +129,9 @@ class UnsafeWrites(WriteList):
         """Returns the mark of the last write that a reply may show, or None if it shows no data. `calls` is
         the answer for a transaction or script.
         """
-        scope = self._scope(entry)
+        if entry.shows < 0:
+            entry.shows = _scope_of(entry.spec)
+        scope = entry.shows
         if scope == _OWN_KEYS:
             return self.of_keys(entry, argv)
         if scope == _CALLS:
@@ -144,7 +140,7 @@ class UnsafeWrites(WriteList):
 
     def of_keys(self, entry: CommandEntry, argv: list[bytes]) -> Mark:
         """A request without keys, such as SCAN, may show any."""
-        if not (self._key_bytes or self._older_key_bytes):
+        if not (self._keys.count or self._older_keys.count):
             return self._floor
         if 0 < entry.first_key == entry.last_key < len(argv):
             return self._of_key(argv[entry.first_key], self._floor)
@@ -154,7 +150,7 @@ class UnsafeWrites(WriteList):
         return mark if keys else self.latest
 
     def _of_key(self, key: bytes, earlier: Mark) -> Mark:
-        mark = self._keys.get(key)
+        mark: Mark | None = self._keys.get(key)
         return _later(earlier, self._older_keys.get(key) if mark is None else mark)
 
     def note_call(self, client: Session | None, entry: CommandEntry, argv: list[bytes]) -> None:
@@ -173,9 +169,3 @@ class UnsafeWrites(WriteList):
             return self.latest
         self._caller = None
         return self._calls
-
-    def _scope(self, entry: CommandEntry) -> int:
-        scope = self._scopes.get(entry.name)
-        if scope is None:
-            scope = self._scopes[entry.name] = _scope_of(entry.spec)
-        return scope

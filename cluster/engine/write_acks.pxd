@@ -29,16 +29,19 @@ cdef class WriteAcks:
     cdef ReplicaProgress _progress
     cdef long long _written, _client_offset, _start_offset, _getack_offset, _now_ms, _request_ms
     cdef long long _timeouts_from_ms, _timeout_ms, _patience_ms, _lease_ends_ms, _owned_ms
-    cdef bint _can_be_failed_over, _is_replica, _is_alone
+    cdef bint _can_be_failed_over, _is_replica
+    cdef readonly bint is_alone
     cdef list _stable_set
     cdef Count _inputs
     cdef long long _core_inputs
     cdef object _core, _read_ms, _epoch, _held_read
     cdef dict __dict__
 
-    cdef _follow_core(self)
+    cdef inline int _follow_core(self) except -1
+    cdef int _read_core(self) except -1
+    cdef bint _is_unused(self, long long now_ms) except -1
     cpdef bint covers(self, Session session, long long now_ms) except -1
-    cpdef long long deadline_ms(self) except *
+    cpdef long long deadline_ms(self) noexcept
     cpdef bint note_write(self, long long offset) except -1
     @cython.locals(offset=cython.longlong)
     cpdef bint is_any_read_safe(self) except -1

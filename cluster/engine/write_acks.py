@@ -120,7 +120,7 @@ class WriteAcks:
         self._now_ms = self._request_ms = 0
         self._stable_set: list[Progress] = []
         """The in-sync set, while it is large enough and no ack of a member can change it."""
-        self._is_alone = False
+        self.is_alone = False
         """Whether this primary acknowledges writes without any replica."""
         # What requests need of the core. It holds until the core's next input.
         self._inputs, self._core_inputs = server.core.inputs if server.core is not None else Count(), -1
@@ -128,10 +128,14 @@ class WriteAcks:
         self._lease_ends_ms = 0
 
     def _follow_core(self) -> None:
-        core = self._core
-        if core is not None and self._inputs.value != self._core_inputs:
-            self._core_inputs, self._stable_set = self._inputs.value, []
-            self._is_alone = self._is_alone and core.agreed_in_sync == core.proposed_in_sync == (
+        if self._inputs.value != self._core_inputs:
+            self._read_core()
+
+    def _read_core(self) -> None:
+        core, self._core_inputs = self._core, self._inputs.value
+        if core is not None:
+            self._stable_set = []
+            self.is_alone = self.is_alone and core.agreed_in_sync == core.proposed_in_sync == (
                 core.me.node_id,
             )
             self._can_be_failed_over = core.slot_map.can_be_failed_over()
@@ -148,13 +152,17 @@ class WriteAcks:
             return False
         if session.last_command == "cluster|importapply" and self._server.import_stage.name:
             return False  # A failover discards an unfinished copy, and CLUSTER IMPORT COMPLETE does wait.
-        self._update_slot_ownership(now_ms)
-        if self._was_without_slots() and is_unused(self._server):
+        self._follow_core()
+        if not (self._can_be_failed_over and self._owned_ms == now_ms) and self._is_unused(now_ms):
             return False
         self._request_ms = now_ms
-        if self._is_alone:
-            self.advance_alone()
+        if self.is_alone and self.acknowledged < self._replication.offset:
+            self._advance_stable()
         return True
+
+    def _is_unused(self, now_ms: int) -> bool:
+        self._update_slot_ownership(now_ms)
+        return self._was_without_slots() and is_unused(self._server)
 
     def deadline_ms(self) -> int:
         return max(self._request_ms, self._timeouts_from_ms) + self._patience_ms
@@ -163,7 +171,7 @@ class WriteAcks:
         """Returns whether the write is acknowledged already."""
         self._written = max(self._written, offset)
         self._client_offset = max(self._client_offset, offset)
-        return self._is_alone and offset <= self.acknowledged
+        return self.is_alone and offset <= self.acknowledged
 
     def is_any_read_safe(self) -> bool:
         offset = max(self._written, self._replication.data_offset)
@@ -212,7 +220,7 @@ class WriteAcks:
         self._follow_core()
         if self._core is None or self._is_replica:
             return 0  # A running script delays the demotion, but the successor is already serving.
-        if self._has_no_successor():
+        if not self._can_be_failed_over and self._has_no_successor():
             return self._now_ms + self._timeout_ms
         return self._lease_ends_ms
 
@@ -227,7 +235,7 @@ class WriteAcks:
         """Returns whether a waiting reply calls for REPLCONF GETACK now, at most once per write."""
         if (
             not (self.is_on and self.waiting.connections)
-            or self._is_alone
+            or self.is_alone
             or self._getack_offset >= self._written
         ):
             return False
@@ -244,9 +252,9 @@ class WriteAcks:
 
     def advance_alone(self) -> bool:
         """Returns whether this primary needs no replica, and if so acknowledges all that it has stored."""
-        if self._is_alone:
+        if self.is_alone:
             self._follow_core()
-        return self._is_alone and self._advance_stable()
+        return self.is_alone and self._advance_stable()
 
     def disk_advanced(self) -> None:
         """Sends the replies that have waited for this node's disk last."""
@@ -283,7 +291,7 @@ class WriteAcks:
 
     def _advance_stable(self) -> bool:
         """Advances without a review of the in-sync set. Returns False if it needs one, by update()."""
-        if not (self._stable_set or self._is_alone) or self._replication.awaits_aof():
+        if not (self._stable_set or self.is_alone) or self._replication.awaits_aof():
             return False
         for each in self._stable_set:
             each.await_next(self._written, self._now_ms)
@@ -417,7 +425,7 @@ class WriteAcks:
 
     def _ask_joining_replicas(self) -> None:
         """No reply of a primary that is alone asks for acks, which show whether a replica has come close."""
-        if not self._is_alone or self._replication.offset_frozen:
+        if not self.is_alone or self._replication.offset_frozen:
             return
         replicas = self._server.primary_side.replicas
         if any(each.node_id and each.is_online and each.ack_offset < self._written for each in replicas):
@@ -435,7 +443,7 @@ class WriteAcks:
         self._progress, self._held_read = ReplicaProgress(), (0, 0)
         self._unsafe.add_all()
         self.copies.forget()
-        self._stable_set, self._is_alone = [], False
+        self._stable_set, self.is_alone = [], False
         self._written = self._client_offset = self._start_offset = self._replication.data_offset
         self._getack_offset = 0
         self.acknowledged = self.confirmed = -1
@@ -449,7 +457,7 @@ class WriteAcks:
         that set, this method also proposes the change to the other primaries.
         """
         self._follow_core()
-        core, self._stable_set, self._is_alone = self._core, [], False
+        core, self._stable_set, self.is_alone = self._core, [], False
         if core is None or not self.is_on or core.me.is_replica or self._replication.primary is not None:
             return
         if self._epoch < core.reelected_epoch <= core.me.config_epoch:
@@ -466,7 +474,7 @@ class WriteAcks:
             is_enough = self._enough()
             self._advance(self._stored.offset(), list(map(self._progress.of, others)), is_enough)
             if is_enough:
-                self._is_alone = not others
+                self.is_alone = not others
                 if self._must_report_writable and members <= online:
                     self._report_writable()
                 is_settled = (

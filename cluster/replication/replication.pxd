@@ -1,3 +1,5 @@
+cimport cython
+
 from starling.cluster.replication.backlog cimport Backlog
 from starling.cluster.replication.divergence cimport Divergence
 from starling.cluster.replication.formats cimport Formats
@@ -21,12 +23,14 @@ cdef class Replication:
 
     cpdef bint awaits_aof(self) except -1
     cpdef bint is_applied(self) except -1
-    cpdef long long applied_offset(self) except *
+    cpdef long long applied_offset(self) noexcept
     cpdef bint feeds_anyone(self) except -1
     cpdef feed(self, bytes data, int database=*)
     cpdef feed_verbatim(self, bytes data, bint has_replicas)
     cpdef bytes flush_outgoing(self)
     cpdef long long stream_bytes(self) except? -1
     cpdef ask_for_acks(self)
-    cdef _feed_command(self, bytes data)
-    cdef _append(self, bytes data)
+    @cython.final
+    cdef inline int _feed_command(self, bytes data) except -1
+    @cython.final
+    cdef inline int _append(self, bytes data) except -1

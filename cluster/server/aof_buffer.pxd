@@ -1,7 +1,7 @@
 cimport cython
 
 from starling.cluster.store.clock cimport Clock
-from starling.protocol.resp.primitives cimport add_bytes
+from starling.protocol.resp.primitives cimport add_bytes, add_command
 
 
 @cython.final
@@ -16,5 +16,8 @@ cdef class AofBuffer:
 
     cpdef Py_ssize_t memory_bytes(self) except -1
     cpdef add_timestamp(self)
-    cpdef feed(self, bytes data, int database=*)
-    cpdef extend(self, bytes data)
+    cpdef int feed(self, bytes data, int database=*) except -1
+    cpdef int feed_command(self, list argv, int database) except -1
+    cdef inline int _prepare(self, int database) except -1
+    cdef int _select(self, int database) except -1
+    cpdef int extend(self, bytes data) except -1

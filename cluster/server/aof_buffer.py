@@ -6,7 +6,7 @@ from sys import getsizeof
 
 from starling.cluster.store.clock import Clock
 from starling.protocol.aof import timestamp_line
-from starling.protocol.resp.primitives import add_bytes, encode_command
+from starling.protocol.resp.primitives import add_bytes, add_command
 
 NO_DATABASE = -1
 
@@ -64,14 +64,26 @@ class AofBuffer:
 
     def feed(self, data: bytes, database: int = 0) -> None:
         """Appends a RESP-encoded write, preceded by a timestamp annotation and a SELECT where needed."""
-        if not self.is_open:
-            return
+        if self.is_open:
+            self._prepare(database)
+            self.extend(data)
+
+    def feed_command(self, argv: list[bytes], database: int) -> None:
+        """Like feed(), for a write that is not encoded yet."""
+        if self.is_open:
+            self._prepare(database)
+            add_command(self.pending, argv)
+            self.data_end_bytes = self.submitted_bytes + len(self.pending)
+
+    def _prepare(self, database: int) -> None:
         if self.has_timestamps:
             self.add_timestamp()
         if database != self._database:
-            self._database = database
-            self.pending += encode_command([b"SELECT", b"%d" % database])
-        self.extend(data)
+            self._select(database)
+
+    def _select(self, database: int) -> None:
+        self._database = database
+        add_command(self.pending, [b"SELECT", b"%d" % database])
 
     def extend(self, data: bytes) -> None:
         """Continues a write, inside which feed() could put a timestamp."""

@@ -69,10 +69,16 @@ class Context:
         changes (fields set, members added) that count toward the `save` points. Pass `database` if the key is
         not in the selected one. A command that never calls this is not propagated.
         """
-        server = self.server
-        server.dirty += count
-        if server.watches.sessions or server.waiters.all or server.events.wanted or server.tracking.is_used:
-            server.key_changed((self.db if database is None else database).index, key, event, self.session)
+        self.server.dirty += count
+        if (
+            self.server.watches.sessions
+            or self.server.waiters.all
+            or self.server.events.wanted
+            or self.server.tracking.is_used
+        ):
+            self.server.key_changed(
+                (self.db if database is None else database).index, key, event, self.session
+            )
 
     def remove(self, key: bytes) -> None:
         """Deletes an existing key, publishes a "del" keyspace event, and sends DEL to the replicas and the

@@ -411,6 +411,7 @@ class Server:
         options = self.options
         self.users.all_channels = options.acl_pubsub_default == "allchannels"
         self.scripting.options_changed()
+        self.stored.configure(options)
         self.refresh()
         if options.slowlog_log_slower_than >= 0:  # a disabled slow log is not trimmed
             self.statistics.trim_slow(options.slowlog_max_len)

@@ -13,25 +13,29 @@ class StoredWrites:
     """
 
     def __init__(self, options: ServerOptions, aof_buffer: AofBuffer, replication: Replication) -> None:
-        self._settings = vars(options)
-        """Each write reads `appendfsync` here, which is cheaper than an attribute, and never outdated."""
         self._aof_buffer, self._replication = aof_buffer, replication
         self.end_bytes = 0
         self.is_full = False
         self._offset = self._data_generation = 0
         self._renumbered_bytes = -1
         """The offsets of the writes up to this position are those of an earlier stream."""
+        self.configure(options)
+
+    def configure(self, options: ServerOptions) -> None:
+        """Called once a change of the directives is final. One that is undone must release no reply."""
+        self._is_always = options.appendfsync == "always"
 
     def is_awaited(self) -> bool:
-        if not self._aof_buffer.is_open:
-            return False
-        policy: str = self._settings["appendfsync"]
-        return policy[0] == "a"  # Compiled code compares a character without a call.
+        return self._is_always and self._aof_buffer.is_open
+
+    def awaited_bytes(self) -> int:
+        """Returns the AOF position that a write of this moment waits for, or 0."""
+        appended = self._aof_buffer.submitted_bytes + len(self._aof_buffer.pending)
+        return appended if appended > self.end_bytes and self.is_awaited() else 0
 
     def is_behind(self) -> bool:
         """Returns whether some write has yet to be stored, and replies wait for that."""
-        aof_buffer = self._aof_buffer
-        return aof_buffer.submitted_bytes + len(aof_buffer.pending) > self.end_bytes and self.is_awaited()
+        return self.awaited_bytes() != 0
 
     def offset(self) -> int:
         """Returns the replication offset up to which nothing waits for the disk."""

@@ -9,4 +9,5 @@ cdef class CommandStats:
     cdef dict _durations
     cdef long long[32] _latest  # The length must equal SHORT_USEC.
 
-    cpdef count(self, long long usec)
+    cpdef int count(self, long long usec) except -1
+    cdef int _count_long(self, long long usec) except -1

@@ -133,7 +133,10 @@ class CommandStats:
         if usec < SHORT_USEC:
             self._latest[usec] += 1
         else:
-            self._durations[usec] = self._durations.get(usec, 0) + 1
+            self._count_long(usec)
+
+    def _count_long(self, usec: int) -> None:
+        self._durations[usec] = self._durations.get(usec, 0) + 1
 
     @property
     def usec(self) -> float:

@@ -19,7 +19,7 @@ cdef class Keyspace(ExpiringTables):
     @cython.locals(slot=Slot, entry=KeyEntry)
     cpdef KeyEntry lookup_for_write(self, bytes key)
     @cython.final
-    cdef inline _touch(self, KeyEntry entry)
+    cdef inline int _touch(self, KeyEntry entry) except -1
     cpdef record_miss(self, bytes key)
     @cython.locals(tries=Py_ssize_t)
     cpdef bytes random_key(self, object random)

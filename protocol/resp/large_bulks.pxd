@@ -15,7 +15,6 @@ cdef class References:
 
 
 cpdef bint has_large(list values) except -1
-@cython.locals(size_bytes=Py_ssize_t)
-cpdef bint is_huge(list values) except -1
+cpdef bint is_huge(Py_ssize_t size_bytes) noexcept
 @cython.locals(start=Py_ssize_t, index=Py_ssize_t, piece=bytes)
 cpdef list join_small(list pieces)

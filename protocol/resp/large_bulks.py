@@ -74,11 +74,8 @@ def has_large(values: list[bytes]) -> bool:
     return False
 
 
-def is_huge(values: list[bytes]) -> bool:
+def is_huge(size_bytes: int) -> bool:
     """Returns whether a request is so large that it should be copied only if there is memory for that."""
-    size_bytes = 0
-    for value in values:
-        size_bytes += len(value)
     return size_bytes >= _HUGE_BYTES
 
 

@@ -7,6 +7,12 @@ cdef enum:
 cdef inline char* digits(char* end, long long value) noexcept:
     """Writes a decimal integer (at most 20 bytes) that ends at `end`, and returns its start."""
     cdef unsigned long long rest = -<unsigned long long>value if value < 0 else value
+    cdef unsigned int pair
+    while rest >= 100:  # A division of 64 bits is slow, so each yields two digits.
+        pair = rest % 100
+        rest //= 100
+        end -= 2
+        end[0], end[1] = c"0" + <char>(pair // 10), c"0" + <char>(pair % 10)
     while True:
         end -= 1
         end[0] = c"0" + <char>(rest % 10)
@@ -66,14 +72,15 @@ cdef inline char* write_bulk(char* at, const char* data, Py_ssize_t size) noexce
 
 cpdef bytearray new_buffer(Py_ssize_t expected_bytes)
 cpdef bytearray trimmed(bytearray out)
-cpdef add_bytes(bytearray out, bytes data)
-cpdef add_bulk(bytearray out, object value)
+cpdef int add_bytes(bytearray out, bytes data) except -1
+cpdef int add_bulk(bytearray out, object value) except -1
 cpdef bint add_bulks(bytearray out, object values) except -1
-cpdef add_integer(bytearray out, object value)
+cpdef int add_integer(bytearray out, object value) except -1
 cpdef add_line(bytearray out, bytes mark, object text)
-cpdef add_ok(bytearray out)
+cpdef int add_ok(bytearray out) except -1
 cpdef add_header(bytearray out, bytes mark, Py_ssize_t size)
 cpdef bytes encode_command(object argv)
+cpdef int add_command(bytearray out, list argv) except -1
 cpdef Py_ssize_t command_bytes(list argv) except -1
 cpdef bytes decimal(long long value)
 cdef char* extend(bytearray out, Py_ssize_t size) except NULL

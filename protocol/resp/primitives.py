@@ -94,6 +94,14 @@ def encode_command(argv: Sequence[bytes]) -> bytes:
     return b"\r\n".join(lines)
 
 
+def add_command(out: bytearray, argv: list[bytes]) -> None:
+    """Appends encode_command(argv), without a copy of a large argument in between."""
+    add_header(out, b"*", len(argv))
+    if not add_bulks(out, argv):
+        for arg in argv:
+            add_bulk(out, arg)
+
+
 def command_bytes(argv: list[bytes]) -> int:
     """Returns the length of encode_command(argv)."""
     return len(b"*%d\r\n" % len(argv)) + sum(len(b"$%d\r\n\r\n" % len(arg)) + len(arg) for arg in argv)

@@ -5,6 +5,7 @@ from cpython.bytearray cimport (
     PyByteArray_AS_STRING, PyByteArray_FromStringAndSize, PyByteArray_GET_SIZE, PyByteArray_Resize
 )
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
+from cpython.list cimport PyList_GET_ITEM, PyList_GET_SIZE
 from cpython.long cimport PyLong_AsLongLongAndOverflow
 from libc.string cimport memcpy
 
@@ -49,11 +50,7 @@ cpdef bytearray trimmed(bytearray out):
     return out[:] if (<PyByteArrayObject*>out).ob_alloc > 3 * (len(out) + SPARE_BYTES) else out
 
 
-cdef char* extend(bytearray out, Py_ssize_t size) except NULL:
-    """Grows `out` by `size` bytes and returns their address.
-
-    It over-allocates, because a short bytearray would otherwise be reallocated for nearly every reply.
-    """
+cdef inline char* grown(bytearray out, Py_ssize_t size) except NULL:
     cdef PyByteArrayObject* array = <PyByteArrayObject*>out
     cdef Py_ssize_t before = PyByteArray_GET_SIZE(out)
     if array.ob_exports or array.ob_start - array.ob_bytes + before + size >= array.ob_alloc:
@@ -63,8 +60,16 @@ cdef char* extend(bytearray out, Py_ssize_t size) except NULL:
     return array.ob_start + before
 
 
+cdef char* extend(bytearray out, Py_ssize_t size) except NULL:
+    """Grows `out` by `size` bytes and returns their address.
+
+    It over-allocates, because a short bytearray would otherwise be reallocated for nearly every reply.
+    """
+    return grown(out, size)
+
+
 cdef inline int append_header(bytearray out, char mark, long long value) except -1:
-    cdef char* start = extend(out, HEADER_BYTES_MAX)
+    cdef char* start = grown(out, HEADER_BYTES_MAX)
     cdef char* end = write_header(start, mark, value)
     Py_SET_SIZE(<PyByteArrayObject*>out, PyByteArray_GET_SIZE(out) - HEADER_BYTES_MAX + (end - start))
     end[0] = 0
@@ -72,25 +77,26 @@ cdef inline int append_header(bytearray out, char mark, long long value) except 
 
 
 cdef inline Py_ssize_t bulk_size(Py_ssize_t size) noexcept:
-    cdef Py_ssize_t rest = size, digits = 1
+    cdef size_t rest = size
+    size += 6
     while rest >= 10:
         rest //= 10
-        digits += 1
-    return digits + size + 5
+        size += 1
+    return size
 
 
-cpdef add_bytes(bytearray out, bytes data):
-    memcpy(extend(out, len(data)), PyBytes_AS_STRING(data), len(data))
+cpdef int add_bytes(bytearray out, bytes data) except -1:
+    memcpy(grown(out, len(data)), PyBytes_AS_STRING(data), PyBytes_GET_SIZE(data))
 
 
-cpdef add_bulk(bytearray out, object value):
+cpdef int add_bulk(bytearray out, object value) except -1:
     cdef Py_ssize_t size
     if isinstance(value, bytes):
         size = PyBytes_GET_SIZE(value)
-        write_bulk(extend(out, bulk_size(size)), PyBytes_AS_STRING(value), size)
+        write_bulk(grown(out, bulk_size(size)), PyBytes_AS_STRING(value), size)
     else:
         size = PyByteArray_GET_SIZE(<bytearray?>value)
-        write_bulk(extend(out, bulk_size(size)), PyByteArray_AS_STRING(value), size)
+        write_bulk(grown(out, bulk_size(size)), PyByteArray_AS_STRING(value), size)
 
 
 cpdef bint add_bulks(bytearray out, object values) except -1:
@@ -101,13 +107,13 @@ cpdef bint add_bulks(bytearray out, object values) except -1:
         if type(value) is not bytes or PyBytes_GET_SIZE(value) >= large_bytes:
             return False
         size += bulk_size(PyBytes_GET_SIZE(value))
-    at = extend(out, size)
+    at = grown(out, size)
     for value in items:
         at = write_bulk(at, PyBytes_AS_STRING(value), PyBytes_GET_SIZE(value))
     return True
 
 
-cpdef add_integer(bytearray out, object value):
+cpdef int add_integer(bytearray out, object value) except -1:
     cdef int overflow
     cdef long long small = PyLong_AsLongLongAndOverflow(value, &overflow)
     if overflow:
@@ -118,7 +124,7 @@ cpdef add_integer(bytearray out, object value):
 
 cpdef add_line(bytearray out, bytes mark, object text):
     cdef Py_ssize_t size = PyBytes_GET_SIZE(text), index
-    cdef char* at = extend(out, size + 3)
+    cdef char* at = grown(out, size + 3)
     at[0] = PyBytes_AS_STRING(mark)[0]
     memcpy(at + 1, PyBytes_AS_STRING(text), size)
     for index in range(1, size + 1):
@@ -127,35 +133,58 @@ cpdef add_line(bytearray out, bytes mark, object text):
     at[size + 1], at[size + 2] = c"\r", c"\n"
 
 
-cpdef add_ok(bytearray out):
-    memcpy(extend(out, 5), b"+OK\r\n", 5)
+cpdef int add_ok(bytearray out) except -1:
+    memcpy(grown(out, 5), b"+OK\r\n", 5)
 
 
 cpdef add_header(bytearray out, bytes mark, Py_ssize_t size):
     append_header(out, PyBytes_AS_STRING(mark)[0], size)
 
 
+cdef inline Py_ssize_t size_of(list argv) except -1:
+    cdef Py_ssize_t count = PyList_GET_SIZE(argv), size = bulk_size(count) - count - 2, index
+    cdef void* arg
+    for index in range(count):
+        arg = PyList_GET_ITEM(argv, index)
+        size += bulk_size(PyBytes_GET_SIZE(<object>arg) if isinstance(<object>arg, bytes) else other_size(<object>arg))
+    return size
+
+
+cdef Py_ssize_t other_size(object arg) except -1:
+    return len(arg) if type(arg) is bytearray else len(bytes(arg))
+
+
+cdef char* write_other(char* at, object arg) except NULL:
+    cdef bytes copy = bytes(arg)
+    return write_bulk(at, PyBytes_AS_STRING(copy), PyBytes_GET_SIZE(copy))
+
+
+cdef inline int write_command(char* at, list argv) except -1:
+    cdef Py_ssize_t index
+    cdef void* arg
+    at = write_header(at, c"*", PyList_GET_SIZE(argv))
+    for index in range(PyList_GET_SIZE(argv)):
+        arg = PyList_GET_ITEM(argv, index)
+        if isinstance(<object>arg, bytes):
+            at = write_bulk(at, PyBytes_AS_STRING(<object>arg), PyBytes_GET_SIZE(<object>arg))
+        else:
+            at = write_other(at, <object>arg)
+    return 0
+
+
 cpdef bytes encode_command(object argv):
     cdef list args = <list>argv if type(argv) is list else list(argv)
-    cdef Py_ssize_t size = bulk_size(len(args)) - len(args) - 2
-    cdef bytes result
-    cdef char* at
-    for arg in args:
-        if not isinstance(arg, bytes):
-            return encode_command([bytes(each) for each in args])
-        size += bulk_size(PyBytes_GET_SIZE(arg))
-    result = PyBytes_FromStringAndSize(NULL, size)
-    at = write_header(PyBytes_AS_STRING(result), c"*", len(args))
-    for arg in args:
-        at = write_bulk(at, PyBytes_AS_STRING(arg), PyBytes_GET_SIZE(arg))
+    cdef bytes result = PyBytes_FromStringAndSize(NULL, size_of(args))
+    write_command(PyBytes_AS_STRING(result), args)
     return result
 
 
+cpdef int add_command(bytearray out, list argv) except -1:
+    return write_command(grown(out, size_of(argv)), argv)
+
+
 cpdef Py_ssize_t command_bytes(list argv) except -1:
-    cdef Py_ssize_t size = bulk_size(len(argv)) - len(argv) - 2
-    for arg in argv:
-        size += bulk_size(PyBytes_GET_SIZE(arg) if type(arg) is bytes else len(arg))
-    return size
+    return size_of(argv)
 
 
 cpdef bytes decimal(long long value):

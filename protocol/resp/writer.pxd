@@ -4,7 +4,7 @@ from starling.protocol.resp.large_bulks cimport References, is_large
 from starling.protocol.resp.primitives cimport add_bulk, add_bulks, add_header, add_integer, add_line, add_ok
 
 
-cpdef encode(object value, int protocol, bytearray out, References references=*)
+cpdef int encode(object value, int protocol, bytearray out, References references=*) except -1
 cdef _encode_other(object value, int protocol, bytearray out, References references)
 cdef _encode_items(object items, int protocol, bytearray out, References references)
 cdef _encode_list(object value, int protocol, bytearray out, References references)

@@ -68,7 +68,9 @@ cdef class ClientConnection(WaitingConnection):
     @cython.locals(clock=Clock, began_ns=cython.longlong, context=Context)
     @cython.final
     cdef inline _serve_requests(self)
-    @cython.locals(began_count=cython.longlong)
+    @cython.final
+    cdef inline long long _now_ms(self) except *
+    @cython.locals(began_count=cython.longlong, now_ms=cython.longlong, is_late=cython.bint)
     @cython.final
     cdef inline _serve_until(self, long long ends_ns)
     cdef _reject_input(self, object error)
@@ -80,10 +82,9 @@ cdef class ClientConnection(WaitingConnection):
     cdef _check_cancel(self)
     @cython.locals(context=Context)
     cpdef finish(self, object reply)
-    @cython.locals(began_offset=cython.longlong, need=Requirement, size=Py_ssize_t, total=Py_ssize_t,
-                   now_ms=cython.longlong)
+    @cython.locals(began_offset=cython.longlong, need=Requirement, size=Py_ssize_t, total=Py_ssize_t)
     @cython.final
-    cdef inline _add_reply(self, object reply, list argv, long long began_count)
+    cdef inline _add_reply(self, object reply, list argv, long long began_count, long long now_ms)
     cdef _check_reply(self, Py_ssize_t total_bytes, Py_ssize_t size_bytes)
     @cython.locals(need=Requirement)
     cpdef deliver(self, object value)

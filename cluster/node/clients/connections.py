@@ -358,6 +358,8 @@ class ClientConnection(WaitingConnection):
         self._apply(_STOP)
 
     def _serve_until(self, ends_ns: int) -> None:
+        """The requests have all arrived, so one reading of the clock serves for their read lease."""
+        now_ms = 0
         while self._may_serve():
             argv = self._requests.next()
             if argv is None:
@@ -376,16 +378,21 @@ class ClientConnection(WaitingConnection):
                     return
             if self._clients.rules.resent_names and self._refuses_resend(argv):
                 continue
-            self._began_offset, self._began_queue = self.session.write_offset, self.session.queue
+            self._began_offset = self.session.write_offset
+            if self._began_queue is not self.session.queue:
+                self._began_queue = self.session.queue
             began_count = self._clients.engine.executor.unsafe.count
             reply = self._clients.engine.serve(self.session, argv)
+            is_late = self._clients.engine.executor.ended_ns > ends_ns
             if reply is not _LATER:
-                self._add_reply(reply, argv, began_count)
+                if is_late or not now_ms:  # A slow command must not use up the time that its reply may wait.
+                    now_ms = self._now_ms()
+                self._add_reply(reply, argv, began_count, now_ms)
             elif self._began_offset >= 0:
                 self._begin_wait()
                 return
             if (
-                self._clients.engine.executor.ended_ns > ends_ns
+                is_late
                 and not self._requests.is_empty()
                 and (
                     self.session.last_command != "cluster|setslot"
@@ -394,6 +401,10 @@ class ClientConnection(WaitingConnection):
             ):
                 self._yield()
                 return
+
+    def _now_ms(self) -> int:
+        """Only write acks need the time."""
+        return self._clients.now_ms() if self._clients.write_acks.is_on else 0
 
     def _refuses_resend(self, argv: list[bytes]) -> bool:
         error = self._clients.rules.refusal_of_resend(self.session, argv)
@@ -469,7 +480,7 @@ class ClientConnection(WaitingConnection):
             return
         self._apply(_REPLY)
         context: Context = self.session.context
-        self._add_reply(reply, context.argv, -1)
+        self._add_reply(reply, context.argv, -1, self._now_ms())
         replication = clients.server.replication
         if self._replies.held_bytes and not replication.offset_frozen:
             # Only a flush requests acks, and these writes may have had theirs.
@@ -479,34 +490,41 @@ class ClientConnection(WaitingConnection):
 
     # Replies
 
-    def _add_reply(self, reply: Reply, argv: list[bytes], began_count: int) -> None:
-        clients, session, replies = self._clients, self.session, self._replies
+    def _add_reply(self, reply: Reply, argv: list[bytes], began_count: int, now_ms: int) -> None:
         began_offset, self._began_offset = self._began_offset, -1
         if self._is_limited:
-            self._requests.reader.authenticated = session.authenticated
+            self._requests.reader.authenticated = self.session.authenticated
         if self._router is not None and self._router.after_engine():
-            replies.pending.append(None)
+            self._replies.pending.append(None)
         if reply is _NO_REPLY:
             return
         need = None
-        if (clients.write_acks.is_on or clients.server.aof_buffer.is_open) and self._router is None:
-            now_ms = clients.now_ms() if clients.write_acks.is_on else 0
-            need = clients.rules.requirement_for(session, argv, reply, began_offset, began_count, now_ms)
-            if need is not None and clients.server.replication.aof_failed:
+        if (
+            self._clients.write_acks.is_on or self._clients.server.aof_buffer.is_open
+        ) and self._router is None:
+            need = self._clients.rules.requirement_for(
+                self.session, argv, reply, began_offset, began_count, now_ms
+            )
+            if need is not None and self._clients.server.replication.aof_failed:
                 need, reply = self._after_disk_error(need, reply)
-            if need is not None:
-                clients.waiting.add(self)
-                if need.ends_connection or self._is_routed:
-                    clients.rules.note_request(need, session, argv, self._began_queue)
-        if type(reply) is ErrorReply and is_uncertain(reply) and clients.rules.ends_connection(session, argv):
+            if need is not None and not self._replies.pending:
+                self._clients.waiting.add(self)
+            if need is not None and (need.ends_connection or self._is_routed):
+                self._clients.rules.note_request(need, self.session, argv, self._began_queue)
+        if type(reply) is ErrorReply and self._is_unanswerable(reply, argv):
             self._close_lingering()
             return
-        size = replies.add(reply, session.protocol, need)
-        if clients.server.slot_stats.is_enabled:
-            clients.server.slot_stats.add(session.slot, 0, 0, size)
-        total = size if replies.pending else replies.ready.size_bytes() - self.account.delayed_bytes
-        if total >= clients.reply_bytes_max or (self._is_limited and total > UNCOUNTED_BYTES):
+        size = self._replies.add(reply, self.session.protocol, need)
+        if self._clients.server.slot_stats.is_enabled:
+            self._clients.server.slot_stats.add(self.session.slot, 0, 0, size)
+        total = (
+            size if self._replies.pending else self._replies.ready.size_bytes() - self.account.delayed_bytes
+        )
+        if total >= self._clients.reply_bytes_max or (self._is_limited and total > UNCOUNTED_BYTES):
             self._check_reply(total, size)
+
+    def _is_unanswerable(self, error: ErrorReply, argv: list[bytes]) -> bool:
+        return is_uncertain(error) and self._clients.rules.ends_connection(self.session, argv)
 
     def _after_disk_error(self, need: Requirement, reply: Reply) -> tuple[Requirement | None, Reply]:
         """No fsync is coming that would end the reply's wait."""

@@ -43,16 +43,16 @@ def test_handler_arguments_start_after_the_command_name(table: CommandTable) -> 
 
 
 def test_the_fast_path_table_has_simple_commands_in_upper_and_lower_case(table: CommandTable) -> None:
-    assert table.get(b"gEt") is table.hot[b"GET"] is table.hot[b"get"]
+    assert table.get(b"gEt") is table.hot([b"GET"]) is table.hot([b"get"]) is not None
     assert table.get(b"CONFIG") and table.get(b"DEBUG")
-    assert table.hot.keys() == {b"GET", b"get"}
+    assert [table.hot([name]) for name in (b"gEt", b"CONFIG", b"DEBUG", b"")] == [None] * 4
 
 
 def test_the_fast_path_serves_only_unprotected_subcommands(table: CommandTable) -> None:
     assert table.get(b"OBJECT") and table.get(b"MODULE")
-    assert table.hot_subcommand([b"Object", b"FREQ", b"key"]) is table.find((b"OBJECT", b"FREQ"))
+    assert table.hot([b"Object", b"FREQ", b"key"]) is table.find((b"OBJECT", b"FREQ"))
     for argv in ((b"MODULE", b"LOAD", b"x"), (b"OBJECT",), (b"OBJECT", b"x"), (b"nothing", b"x")):
-        assert table.hot_subcommand(list(argv)) is None
+        assert table.hot(list(argv)) is None
 
 
 @pytest.mark.parametrize(
@@ -103,7 +103,7 @@ def test_rename_command_renames_and_removes_commands(table: CommandTable) -> Non
     fetch = renamed.get(b"FETCH")
     assert fetch is not None
     assert (fetch.name, renamed.get(b"get"), renamed.get(b"flushall")) == ("get", None, None)
-    assert renamed.hot.keys() == {b"FETCH", b"fetch"}
+    assert [renamed.hot([name]) for name in (b"FETCH", b"fetch", b"GET")] == [fetch, fetch, None]
     assert set(table.specs) - set(renamed.specs) == {b"get", b"flushall"}
 
 

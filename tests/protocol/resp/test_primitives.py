@@ -19,6 +19,13 @@ def test_commands_are_encoded_as_hiredis_does(argv: list[bytes]) -> None:
     assert encode_command(argv) == hiredis.pack_command(tuple(argv))  # type: ignore[arg-type]
 
 
+@given(st.lists(st.binary() | st.binary().map(bytearray) | st.just(bytes(5000)), min_size=1, max_size=12))
+def test_a_command_is_appended_and_measured_as_it_is_encoded(argv: list[bytes]) -> None:
+    out, expected = bytearray(b"before"), hiredis.pack_command(tuple(map(bytes, argv)))
+    primitives.add_command(out, argv)
+    assert (out, primitives.command_bytes(argv)) == (b"before" + expected, len(expected))
+
+
 def test_arguments_may_be_bytes_subclasses_or_bytearrays() -> None:
     odd = (b"SET", Status(b"k"), bytearray(b"v"))
     assert encode_command(odd) == encode_command([b"SET", b"k", b"v"])  # type: ignore[arg-type]
