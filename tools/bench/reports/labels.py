@@ -10,6 +10,7 @@ from starling.tools.bench.workloads import search, sharded_search
 from starling.tools.bench.workloads.cases import Case
 from starling.tools.bench.workloads.commands import COMMANDS
 from starling.tools.bench.workloads.datasets import Dataset
+from starling.tools.bench.workloads.defaults import COMMON, DURABLE, NO_DISK
 from starling.tools.bench.workloads.flat_forms import FORMS
 from starling.tools.bench.workloads.large import large_cases
 from starling.tools.bench.workloads.shapes import shapes
@@ -100,6 +101,7 @@ _CONDITIONS = {
     "short-connections": "a new connection per operation",
     "all": "all production settings",
 }
+_DURABILITIES = {DURABLE: "with the defaults", NO_DISK: "without an AOF"}
 _SETUPS = {"aof": "an AOF outside cluster mode", "cache": "cache.conf", "durable": "durable.conf"}
 _AGINGS = {
     "drift": "whose sizes change over time",
@@ -237,7 +239,19 @@ def _deployed(mode: str, workload: str, clients: str) -> str:
     return f"{_WORKLOADS[workload]}, {clients} {'client' if clients == '1' else 'clients'}{_MODES[mode]}"
 
 
+def _durable(*parts: str) -> str:
+    return f"{_subject(':'.join(parts))}, {_DURABILITIES[DURABLE]}"
+
+
+def _common(mode: str, *parts: str) -> str:
+    row_id = ":".join(parts)
+    subject = row_id.upper().replace(":", " ") if row_id in {each.id for each in COMMON} else _subject(row_id)
+    return f"{subject}, {_DURABILITIES[mode]}"
+
+
 _FAMILIES: dict[str, Callable[..., str]] = {
+    "common": _common,
+    DURABLE: _durable,
     "deployed": _deployed,
     "instructions": lambda setup, command, role: f"{command.upper()} with {_SETUPS[setup]}, on the {role}",
     "mix": lambda workload: _WORKLOADS[workload],

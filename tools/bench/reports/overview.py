@@ -31,10 +31,14 @@ _SUMMARIES = {
         ("CPU time of the primary", "deployed", f"{_DIRECT}:primary-cpu"),
     ),
     "CPU time on one node": (
-        ("Commands at pipeline depth 16", "commands", ".*"),
+        ("Nine common commands, with the defaults", "common", "common:durable:(?!script:).*"),
+        ("All commands, with the defaults", "durable", ".*"),
+        ("Lua scripts, with the defaults", "common", "common:durable:script:.*"),
+        ("Nine common commands", "common", "common:no-disk:(?!script:).*"),
+        ("All commands", "commands", ".*"),
         ("Lua scripts", "lua", ".*"),
         ("Lua library functions", "library", ".*"),
-        ("Applications with default settings", "mixes", ".*"),
+        ("Applications", "mixes", ".*"),
         ("Applications with one production setting", "production", "production:(?!all:).*"),
         ("Applications with all production settings", "production", "production:all:.*"),
         ("One command on a huge value", "large", ".*:cpu"),
@@ -95,7 +99,8 @@ def paragraphs(records: Sequence[Record]) -> Iterator[str]:
         for title, section, pattern in groups:
             ranked = worst_first(_select(rows, section, pattern))
             if ratios := {each.row: ratio for each in ranked if (ratio := _as_row(each).ratio())}:
-                mean = command_mean(ratios) if section == "commands" else geometric_mean(ratios.values())
+                is_by_command = section in ("commands", "durable")
+                mean = command_mean(ratios) if is_by_command else geometric_mean(ratios.values())
                 lines.append((title, str(len(ratios)), f"{mean:.2f}", ranked[0].ratio, _subject(ranked[0])))
         yield table(lines, "|---|--:|--:|--:|---|")
     found = headlines({name: list(map(_as_row, _select(rows, name))) for name in WORKLOADS})

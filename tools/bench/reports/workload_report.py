@@ -15,6 +15,7 @@ from starling.tools.bench.harness.results import Row, matches
 from starling.tools.bench.harness.servers import BASELINE, PURE_PYTHON, STARLING
 from starling.tools.bench.reports.table import Cells, figure, line
 from starling.tools.bench.workloads.aged import ERROR
+from starling.tools.bench.workloads.defaults import DURABLE, NO_DISK
 from starling.tools.bench.workloads.deployed import (
     AOF_SIZE,
     CLUSTER_PORT,
@@ -95,6 +96,7 @@ def _peer_headlines(results: Results) -> Iterator[Headline]:
     rows = defaultdict(tuple, results)
     yield from _deployed_headlines(rows["deployed"])
     yield from _durable_headlines(rows["deployed"])
+    yield from _default_headlines(_ratios(rows["common"]), _ratios(rows["durable"]))
     yield from _command_headlines(_ratios(rows["commands"]))
     for name, target in (("mixes", 1.0), ("lua", 0.7)):
         yield from (Headline(row, f"speed, {row}", each, target) for row, each in _ratios(rows[name]).items())
@@ -273,14 +275,26 @@ def command_mean(ratios: Mapping[str, float]) -> float:
     """Returns the geometric mean in which each command counts once, however many rows it has."""
     commands: dict[str, list[float]] = {}
     for row, ratio in ratios.items():
-        commands.setdefault(row.partition(":")[0], []).append(ratio)
+        commands.setdefault(row.removeprefix(f"{DURABLE}:").partition(":")[0], []).append(ratio)
     return geometric_mean(map(geometric_mean, commands.values()))
+
+
+def _default_headlines(common: dict[str, float], durable: dict[str, float]) -> Iterator[Headline]:
+    for mode, target in ((DURABLE, 1.25), (NO_DISK, 1.4)):
+        rows = {row: ratio for row, ratio in common.items() if matches(row, f"common:{mode}")}
+        for name, is_script, at_least in (("commands", False, target), ("scripts", True, 1.1)):
+            if ratios := [ratio for row, ratio in rows.items() if (":script:" in row) == is_script]:
+                title = f"speed of {len(ratios)} common {name}, {mode}"
+                yield Headline(f"common-{mode}-{name}-mean", title, geometric_mean(ratios), at_least)
+    if durable:
+        title = f"speed with the defaults, geometric mean of the commands in {len(durable)} rows"
+        yield Headline("durable-commands-mean", title, command_mean(durable), 1.1)
 
 
 def _command_headlines(ratios: dict[str, float]) -> Iterator[Headline]:
     if commands := {row.partition(":")[0] for row in ratios}:
         title = f"speed, geometric mean of {len(commands)} commands in {len(ratios)} rows"
-        yield Headline("commands-mean", title, command_mean(ratios), 0.9)
+        yield Headline("commands-mean", title, command_mean(ratios), 1.25)
     if others := [row for row in ratios if row not in _ADMIN_TARGETS]:
         worst = min(others, key=ratios.__getitem__)
         yield Headline("commands-worst", "speed, slowest data command", ratios[worst], 0.5, row=worst)

@@ -11,6 +11,7 @@ from starling.tools.bench.harness.run import Section
 from starling.tools.bench.workloads.aged import aged_ids, run_aged
 from starling.tools.bench.workloads.commands import COMMANDS, SCRIPTS
 from starling.tools.bench.workloads.cpu import run_cases
+from starling.tools.bench.workloads.defaults import common_cases, durable_cases, run_common, run_durable
 from starling.tools.bench.workloads.deployed import deployed_ids, run_deployed
 from starling.tools.bench.workloads.documents import document_ids, run_documents
 from starling.tools.bench.workloads.empty import empty_ids, run_empty
@@ -28,6 +29,8 @@ from starling.tools.bench.workloads.waits import run_waits, wait_ids
 
 WORKLOADS = {
     "deployed": Section("Three nodes with an AOF, without pipelining", run_deployed),
+    "common": Section("CPU time of the most common requests", run_common),
+    "durable": Section("CPU time per request with the default durability", run_durable),
     "commands": Section("CPU time per request", partial(run_cases, cases=COMMANDS)),
     "lua": Section("CPU time per script call", partial(run_cases, cases=SCRIPTS)),
     "library": Section("CPU time of 200 calls of a Lua function", partial(run_cases, cases=LIBRARY)),
@@ -52,6 +55,7 @@ WORKLOADS = {
 def row_ids() -> dict[str, list[str]]:
     """Returns the IDs of each section's rows. They do not depend on the size of the data."""
     cases = {"commands": COMMANDS, "lua": SCRIPTS, "library": LIBRARY, "mixes": MIXES}
+    cases |= {"common": common_cases(), "durable": durable_cases()}
     found = {name: [case.id for case in each] for name, each in cases.items()}
     found |= {"deployed": deployed_ids(), "production": production_ids(), "instructions": instruction_ids()}
     found |= {"growth": growth_ids(), "empty": empty_ids(), "aged": aged_ids(), "waits": wait_ids()}

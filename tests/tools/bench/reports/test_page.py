@@ -82,7 +82,7 @@ def test_more_memory_and_more_cpu_time_both_give_a_ratio_below_one(page: Path) -
     ]
     write_workloads(page, "2 cores.", rows)
     text = page.read_text()
-    assert "depth 16 | 1 | 0.50 | 0.50 | GET, on strings of 16 to 300 bytes |" in text
+    assert "All commands | 1 | 0.50 | 0.50 | GET, on strings of 16 to 300 bytes |" in text
     assert "per string or element | 2 | 0.50 | 0.25 | Sets of 500 integers |" in text
     assert stored(page) == rows and not [each.row for each in rows if each.row in text]
 
