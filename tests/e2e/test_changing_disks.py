@@ -53,6 +53,22 @@ def test_overwriting_keys_never_fills_a_small_disk(launch, tmp_path_factory, mou
         assert client.flushall()
 
 
+def test_overwriting_keys_after_a_restart_never_fills_a_small_disk(launch, tmp_path_factory, mount):
+    mount(folder := tmp_path_factory.mktemp("data"))
+    server, client = start(launch, folder)
+    with client:
+        for index in range(150):
+            client.set(f"key{index}", os.urandom(100_000))
+        client.bgrewriteaof()
+        server.wait_for_log("Background AOF rewrite finished successfully")
+        server.kill()
+    server, client = start(launch, folder)
+    with client:
+        until("the data", lambda: not client.info("persistence")["loading"])
+        for index in range(800):
+            assert client.set(f"key{index % 150}", os.urandom(100_000))
+
+
 @pytest.mark.parametrize("fault", ["deleted", "replaced", "hidden"])
 def test_the_keys_outlast_the_loss_of_the_directory(launch, tmp_path_factory, mount, fault):
     folder = tmp_path_factory.mktemp("parent") / "data"

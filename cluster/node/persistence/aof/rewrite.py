@@ -140,6 +140,9 @@ class AofRewriter:
         self._folder.delete_history()
         base = self._folder.manifest.base
         self.base_bytes = self._folder.size_bytes(base) if base is not None else 0
+        # The later files can have added no more than their own size to the base file's data.
+        later_bytes = self._folder.total_bytes() - self.base_bytes
+        self._base_memory_bytes = max(self.base_bytes, self._server.memory.used_bytes() - later_bytes)
 
     def _begin_increment(self, rewrite: _Rewrite) -> int:
         """Starts the rewrite's incremental file, and returns the initial value of its checksum. A new AOF
