@@ -11,7 +11,13 @@ from starling.tools.bench.harness.run import Section
 from starling.tools.bench.workloads.aged import aged_ids, run_aged
 from starling.tools.bench.workloads.commands import COMMANDS, SCRIPTS
 from starling.tools.bench.workloads.cpu import run_cases
-from starling.tools.bench.workloads.defaults import common_cases, durable_cases, run_common, run_durable
+from starling.tools.bench.workloads.defaults import (
+    common_cases,
+    durable_cases,
+    run_commands,
+    run_common,
+    run_durable,
+)
 from starling.tools.bench.workloads.deployed import deployed_ids, run_deployed
 from starling.tools.bench.workloads.documents import document_ids, run_documents
 from starling.tools.bench.workloads.empty import empty_ids, run_empty
@@ -31,7 +37,7 @@ WORKLOADS = {
     "deployed": Section("Three nodes with an AOF, without pipelining", run_deployed),
     "common": Section("CPU time of the most common requests", run_common),
     "durable": Section("CPU time per request with the default durability", run_durable),
-    "commands": Section("CPU time per request", partial(run_cases, cases=COMMANDS)),
+    "commands": Section("CPU time per request", run_commands),
     "lua": Section("CPU time per script call", partial(run_cases, cases=SCRIPTS)),
     "library": Section("CPU time of 200 calls of a Lua function", partial(run_cases, cases=LIBRARY)),
     "mixes": Section("CPU time per request in application mixes", partial(run_cases, cases=MIXES)),

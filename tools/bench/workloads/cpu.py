@@ -9,7 +9,7 @@ from typing import Any
 
 from starling.cluster.node.os.system import pinned_to
 from starling.tools.bench.harness.results import Plan, Reading, Row, Rows
-from starling.tools.bench.harness.servers import LOAD_CORE, cpu_s
+from starling.tools.bench.harness.servers import LOAD_CORE, Program, cpu_s
 from starling.tools.bench.workloads.cases import PIPELINE, Batch, Batches, Case
 from starling.tools.bench.workloads.connections import Connection, RejectedError, exchange, pipelines
 from starling.tools.bench.workloads.datasets import Dataset
@@ -21,18 +21,28 @@ _MIX_FACTOR = 10
 """A mix runs this many times as long as a command, since it is a headline figure by itself."""
 
 
-def run_cases(plan: Plan, cases: Sequence[Case]) -> Rows:
-    """Measures the selected cases. Those with the same data set run together, and share its loading."""
+def run_cases(
+    plan: Plan,
+    cases: Sequence[Case],
+    options: Callable[[Program], Sequence[str]] = lambda _: (),
+    prepare: Callable[[Target, ExitStack], None] = lambda _target, _stack: None,
+) -> Rows:
+    """Measures the selected cases. Those with the same data set run together, and share its loading.
+    `prepare` is called for each server before each case.
+    """
     for standalone in (False, True):
         groups: dict[Dataset, list[Case]] = {}
         for case in cases:
             if plan.selects(case.id) and case.data.standalone == standalone:
                 groups.setdefault(case.data, []).append(case)
-        with closing(fresh_targets(plan.programs, 1 if groups else 0, standalone=standalone)) as started:
+        started = fresh_targets(plan.programs, 1 if groups else 0, standalone=standalone, options=options)
+        with closing(started), ExitStack() as stack:
             for targets in started:
                 for data, group in groups.items():
                     chunks = list(encoded(data))
                     for case in group:
+                        for target in targets:
+                            prepare(target, stack)
                         yield measure(plan, case, load(targets, data, chunks))
 
 

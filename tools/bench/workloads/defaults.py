@@ -5,16 +5,17 @@ from __future__ import annotations
 from collections.abc import Sequence
 from contextlib import ExitStack, closing
 from dataclasses import replace
+from functools import partial
 from itertools import groupby
 
 from starling.tools.bench.harness.results import Plan, Rows
-from starling.tools.bench.harness.servers import rewrite_aofs
+from starling.tools.bench.harness.servers import Program, rewrite_aofs
 from starling.tools.bench.workloads.cases import Case
 from starling.tools.bench.workloads.commands import COMMANDS, SCRIPTS
 from starling.tools.bench.workloads.connections import Connection
-from starling.tools.bench.workloads.cpu import measure
+from starling.tools.bench.workloads.cpu import run_cases
 from starling.tools.bench.workloads.datasets import Dataset
-from starling.tools.bench.workloads.targets import Target, encoded, fresh_targets, load
+from starling.tools.bench.workloads.targets import Target
 from starling.tools.lib.client.connection import info
 
 DURABLE, NO_DISK = "durable", "no-disk"
@@ -48,7 +49,7 @@ def common_cases() -> list[Case]:
 
 
 def durable_cases() -> list[Case]:
-    return [replace(case, id=f"{DURABLE}:{case.id}") for case in COMMANDS if not case.data.standalone]
+    return [replace(case, id=f"{DURABLE}:{case.id}") for case in COMMANDS]
 
 
 def run_common(plan: Plan) -> Rows:
@@ -56,26 +57,27 @@ def run_common(plan: Plan) -> Rows:
         yield from _run(plan, mode, list(cases), _CONNECTIONS)
 
 
+def run_commands(plan: Plan) -> Rows:
+    yield from _run(plan, NO_DISK, COMMANDS, 0)
+
+
 def run_durable(plan: Plan) -> Rows:
     yield from _run(plan, DURABLE, durable_cases(), 0)
 
 
+def _options(mode: str, program: Program) -> tuple[str, ...]:
+    return (*_CONFIGS[mode], *(("--cluster-write-acks", "auto") if program.is_starling else ()))
+
+
 def _run(plan: Plan, mode: str, cases: Sequence[Case], connections: int) -> Rows:
-    groups: dict[Dataset, list[Case]] = {}
-    for case in cases:
-        if plan.selects(case.id):
-            groups.setdefault(case.data, []).append(case)
-    started = fresh_targets(plan.programs, 1 if groups else 0, options=_CONFIGS[mode])
-    with closing(started), ExitStack() as stack:
-        for targets in started:
-            for target in targets if connections else ():
-                ports = [target.server.port] * connections
-                target.timed_connections = [stack.enter_context(closing(Connection(each))) for each in ports]
-            for data, group in groups.items():
-                chunks = list(encoded(data))
-                for case in group:
-                    rewrite_aofs(*(each.client for each in targets if _has_large_aof(each)))
-                    yield measure(plan, case, load(targets, data, chunks))
+    def prepare(target: Target, stack: ExitStack) -> None:
+        if connections and target.timed_connections is target.connections:
+            ports = [target.server.port] * connections
+            target.timed_connections = [stack.enter_context(closing(Connection(each))) for each in ports]
+        if _has_large_aof(target):
+            rewrite_aofs(target.client)
+
+    yield from run_cases(plan, cases, partial(_options, mode), prepare)
 
 
 def _has_large_aof(target: Target) -> bool:

@@ -28,7 +28,6 @@ from starling.tools.bench.workloads.targets import (
     load,
     send_to_all,
 )
-from starling.tools.lib.client.connection import Client
 from starling.tools.lib.client.waiting import wait_until
 
 _MIX_SHARE = 0.25
@@ -156,7 +155,7 @@ def apply(condition: Condition, target: Target, stack: ExitStack) -> None:
     if condition.rules:
         server.client.call("ACL", "SETUSER", _USER[0], "on", b">" + _USER[1], *condition.rules.split())
     if condition.replica:
-        _add_replica(target, stack)
+        start_replica(server, stack)
     port, context = server.port, None
     if condition.tls:
         port, files = open_tls_port(server, stack)
@@ -168,13 +167,6 @@ def apply(condition: Condition, target: Target, stack: ExitStack) -> None:
         stack.enter_context(closing(Connection(port, context, greeting, condition.lifetime, age)))
         for age in range(condition.connections)
     ]
-
-
-def _add_replica(target: Target, stack: ExitStack, *options: str) -> Client:
-    """The peers do not wait for their replica, so Starling must not either."""
-    if target.server.program.is_starling:
-        target.client.call("CONFIG", "SET", "cluster-write-acks", 0)
-    return start_replica(target.server, stack, *options)
 
 
 def _run_rdb_load(plan: Plan, row_id: str, targets: Sequence[Target], stack: ExitStack) -> Rows:  # noqa: ARG001 - a row
@@ -202,7 +194,7 @@ def _run_rdb_load(plan: Plan, row_id: str, targets: Sequence[Target], stack: Exi
 
 def _run_replica_apply(plan: Plan, row_id: str, targets: Sequence[Target], stack: ExitStack) -> Rows:
     """Measures the CPU time per SET on a replica that has an AOF."""
-    replicas = {each.name: _add_replica(each, stack, "--appendonly", "yes") for each in targets}
+    replicas = {each.name: start_replica(each.server, stack, "--appendonly", "yes") for each in targets}
     writes = plan.requests or round(plan.seconds * 1e6)
     batches = Batches(_SET, {}).make(writes)
 

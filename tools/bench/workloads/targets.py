@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Generator, Iterable, Sequence
+from collections.abc import Callable, Generator, Iterable, Sequence
 from contextlib import ExitStack, closing
 
 import psutil
@@ -97,10 +97,14 @@ def encoded(data: Dataset) -> Iterable[Chunk]:
 
 
 def fresh_targets(
-    programs: Sequence[Program], count: int, *, standalone: bool = False, options: Sequence[str] = ()
+    programs: Sequence[Program],
+    count: int,
+    *,
+    standalone: bool = False,
+    options: Callable[[Program], Sequence[str]] = lambda _: (),
 ) -> Generator[list[Target]]:
     """Yields a new server of each program `count` times, and stops them when the next are asked for. Each is
-    a cluster of one node, unless `standalone`. Starling then has its default write acks.
+    a cluster of one node, unless `standalone`. `options` returns a program's further arguments.
 
     Servers are started ahead of their turn, because a new cluster node of Redis refuses requests for 2 s.
     """
@@ -109,7 +113,7 @@ def fresh_targets(
         for left in range(count, 0, -1):
             while len(waiting) < min(left, _STARTED_AHEAD):
                 stack = everything.enter_context(ExitStack())
-                servers = [_start(each, stack, options, standalone=standalone) for each in programs]
+                servers = [_start(each, stack, options(each), standalone=standalone) for each in programs]
                 waiting.append((stack, servers))
             stack, servers = waiting.popleft()
             with stack:
@@ -122,8 +126,6 @@ def fresh_targets(
 def _start(program: Program, stack: ExitStack, options: Sequence[str], *, standalone: bool) -> RunningServer:
     if standalone:
         return stack.enter_context(running(program, *options))
-    if program.is_starling:
-        options = ("--cluster-write-acks", "auto", *options)
     # After getting its slots, a node stays down for one node timeout, up to 5 s.
     server = stack.enter_context(running(program, *CLUSTER, "--cluster-node-timeout", "500", *options))
     server.client.call("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
