@@ -9,7 +9,7 @@ from starling.cluster.durability.data_files import AOF_FIELD, DataFile, DataFile
 from starling.cluster.durability.owners import Neighbors, client_port, owner_suffix, second_folder
 from starling.cluster.node.persistence.directory.aof_folder import AofFolder, AofFolderError
 from starling.cluster.node.persistence.directory.owner_file import fingerprint, read_owner
-from starling.cluster.node.runtime.errors import RESOURCE_ERRORS
+from starling.cluster.node.runtime.errors import RESOURCE_ERRORS, is_shortage
 from starling.cluster.node.world import Files
 from starling.cluster.spec.options import ServerOptions
 from starling.protocol.rdb.versions import MAGICS
@@ -104,6 +104,8 @@ def describe_aof(folder: AofFolder, open_bytes: int | None) -> dict[bytes, bytes
             state, size_bytes = kept if folder.must_keep else b"off", folder.total_bytes()
         starts = (_read_head(folder.files, folder.path(each.name)) for each in folder.manifest.files[:2])
         heads = [b"%d:%d" % (len(head), crc32(head)) for head in starts]
-    except RESOURCE_ERRORS:
+    except RESOURCE_ERRORS as error:
+        if open_bytes is not None and is_shortage(error):
+            raise  # A later attempt will succeed. A restart could not tell who has written this snapshot.
         return {}  # An unreadable AOF must not prevent a snapshot.
     return {AOF_FIELD: b"%b %d %d %b" % (state, folder.manifest.base_sequence, size_bytes, b" ".join(heads))}

@@ -1,5 +1,7 @@
 """Tests a standalone node with the default `appendfsync always` whose disk is full or fails."""
 
+import errno
+
 import pytest
 
 from starling.protocol.resp.types import ErrorReply
@@ -245,3 +247,18 @@ def test_a_replica_acknowledges_only_what_it_has_stored(fault):
     replica.disk.fault = None
     assert node.connect().pipeline(["RPUSH", "list", "c"], ["WAIT", "1", "2500"]) == [3, 1]
     assert replica.call("LLEN", "list") == 3
+
+
+def test_a_snapshot_that_lacks_descriptors_to_describe_the_aof_fails(monkeypatch):
+    """After a crash, the node would take it for an operator's file, and ask which one to load."""
+    node = Node()
+    files = node.host.node.world.files
+    read_range = files.read_range
+
+    def without_descriptors(*_):
+        raise OSError(errno.EMFILE, "Too many open files")
+
+    monkeypatch.setattr(files, "read_range", without_descriptors)
+    assert is_error(node.client.call("SAVE"), b"ERR")
+    monkeypatch.setattr(files, "read_range", read_range)
+    assert node.list_after_power_cut() == [b"a"]
