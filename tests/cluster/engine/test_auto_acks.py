@@ -67,18 +67,39 @@ def test_a_primary_without_replicas_answers_at_once_and_keeps_its_writes(shards)
     assert primary.call("RPUSH", KEY, "c") == 12
 
 
-@pytest.mark.parametrize("fault", ["full disk", "partition"])
-def test_a_write_that_fails_on_a_primary_without_replicas_may_have_been_applied(fault):
-    cluster = Cluster(1, 3, cluster_node_timeout=str(TIMEOUT_MS), **DEFAULTS)
+def lone_primary(*, is_cut_off, **options):
+    """Returns a primary without replicas that has one element in KEY, and its cluster."""
+    cluster = Cluster(1, 3, cluster_node_timeout=str(TIMEOUT_MS), **DEFAULTS | options)
     cluster.form(3)
     primary, *others = cluster.hosts
     assert primary.call("RPUSH", KEY, "a") == 1
-    if fault == "partition":
+    if is_cut_off:
         cluster.network.cut([primary.host], [each.host for each in others])
         cluster.until(lambda: primary.core.read_lease_ends_ms() < cluster.simulation.now_ms, 2 * TIMEOUT_MS)
-    else:
-        set_fault([primary], "full")
+    return primary, cluster
+
+
+def test_a_write_that_fails_on_a_primary_without_replicas_may_have_been_applied():
+    primary, _ = lone_primary(is_cut_off=False)
+    set_fault([primary], "full")
     assert b"may have been applied" in primary.call("RPUSH", KEY, "b")
+
+
+@pytest.mark.parametrize("options", [{"appendonly": "no"}, {"appendfsync": "everysec"}], ids=str)
+@pytest.mark.parametrize(
+    "argv", [("RPUSH", KEY, "b"), ("EVAL", "return redis.call('RPUSH', KEYS[1], 'b')", "1", KEY)], ids=len
+)
+def test_a_primary_without_replicas_and_read_lease_does_not_deny_a_write_that_it_applied(argv, options):
+    primary, _ = lone_primary(is_cut_off=True, **options)
+    assert b"may have been applied" in primary.call(*argv)
+
+
+def test_a_durable_write_on_a_primary_without_replicas_needs_no_read_lease():
+    """No replica is in sync, so none can be elected."""
+    primary, cluster = lone_primary(is_cut_off=True)
+    assert primary.call("RPUSH", KEY, "b") == 2
+    cluster.network.heal()
+    cluster.until(lambda: primary.call("LRANGE", KEY, "0", "-1") == [b"a", b"b"], 4 * TIMEOUT_MS)
 
 
 def test_the_first_write_waits_for_the_voters_of_a_new_cluster_with_slow_disks():
