@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import shlex
+import sys
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
@@ -12,7 +13,6 @@ import redis
 
 from starling.testing import Server
 from starling.tools.lib.client.waiting import wait_until
-from starling.tools.lib.local.processes import NODE_COMMAND
 from tests.support import portable
 from tests.support.process import ROOT
 
@@ -20,14 +20,20 @@ pytestmark = pytest.mark.xdist_group("used_memory")
 
 MB = 1 << 20
 KB = b"x" * 1000
+START = (
+    "import runpy, sys; kept = [*map(sys.intern, map(str, range(20_000)))];"
+    "runpy.run_module('starling.tools.cli', run_name='__main__')"
+)
+"""Python's table of interned strings grows by 1 MB at 43,691 entries, about as many as a node has. With more,
+it grows before the node takes its baseline, and not during a test.
+"""
 
 
 @pytest.fixture(scope="module")
 def node() -> Iterator[redis.Redis]:
     path = os.pathsep.join([str(ROOT), str(Path(portable.__file__).parent)])
-    with Server(
-        server=shlex.join(["env", f"PYTHONPATH={path}", *NODE_COMMAND]), enable_debug_command=True
-    ) as server:
+    command = ["env", f"PYTHONPATH={path}", sys.executable, "-c", START, "node"]
+    with Server(server=shlex.join(command), enable_debug_command=True) as server:
         yield server.client(socket_timeout=60)
 
 
