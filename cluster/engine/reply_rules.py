@@ -112,15 +112,12 @@ class ReplyRules:
         need = self._for_read(mark, has_acks=has_acks)
         # Without a backlog, as on a primary that has never had a replica, no write advances the offset.
         if need is not None and (began_count >= 0 or self._replication.backlog is None):
+            # Only a write that is propagated is counted.
             need.may_have_written = not entry.is_readonly and (
-                began_count != self._unsafe.count or not self._counts_writes()
+                began_count != self._unsafe.count or not self._server.propagates()
             )
             need.ends_connection = need.may_have_written and self.ends_connection(session, argv)
         return need
-
-    def _counts_writes(self) -> bool:
-        """A write that goes neither to an AOF nor to a backlog leaves no trace in `UnsafeWrites`."""
-        return self._replication.backlog is not None or self._aof_buffer.is_open
 
     def ends_connection(self, session: Session, argv: list[bytes]) -> bool:
         """Returns whether to close the connection if the outcome of its last request is unknown."""
