@@ -301,9 +301,8 @@ class ScriptCalls:
     def _end(self) -> None:
         self._scripting.running = None
         self._propagation.targets = ALL
-        self._context.argv = self._running.argv = (
-            _NO_ARGUMENTS  # otherwise the last value would outlive its key
-        )
+        # Otherwise the last value would outlive its key.
+        self._context.argv = self._running.argv = _NO_ARGUMENTS
         if self._view is not None and self._sliced_session is None:
             self._unfreeze()
 
