@@ -32,6 +32,7 @@ from starling.protocol.resp.types import NULL_ARRAY, QUEUED, ErrorReply, Reply
 
 _NORMAL, _PUBSUB, _QUEUED, _NULL_ARRAY, _NEVER = Kind.NORMAL, Kind.PUBSUB, QUEUED, NULL_ARRAY, NEVER
 _EXEC = [b"exec"]
+_NOT_EXECUTED = (b"EXECABORT ", b"ERR EXEC without MULTI")
 _MAY_END = ENDING_COMMANDS | {"restore-asking"}
 
 
@@ -90,6 +91,8 @@ class ReplyRules:
             if not reply.startswith(b"ASK "):
                 return None
             return self._for_redirect(self._unsafe.of_keys(entry, argv), has_acks=has_acks)
+        if type(reply) is ErrorReply and entry.name == "exec" and reply.startswith(_NOT_EXECUTED):
+            return None
         if aof_bytes and entry.writes and not entry.is_keyed:
             self._unsafe.add_unlisted()
         has_written = aof_bytes != 0 and began_count != self._unsafe.count

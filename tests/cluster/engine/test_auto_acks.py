@@ -94,6 +94,14 @@ def test_a_primary_without_replicas_and_read_lease_does_not_deny_a_write_that_it
     assert b"may have been applied" in primary.call(*argv)
 
 
+@pytest.mark.parametrize("options", [{}, {"appendonly": "no"}], ids=str)
+def test_an_aborted_transaction_needs_no_read_lease(options):
+    primary, cluster = lone_primary(is_cut_off=True, **options)
+    client = Connection(cluster, primary)
+    assert client.call("EXEC") == b"ERR EXEC without MULTI"
+    assert client.pipeline(("MULTI",), ("RPUSH", KEY), ("EXEC",))[-1].startswith(b"EXECABORT")
+
+
 def test_a_durable_write_on_a_primary_without_replicas_needs_no_read_lease():
     """No replica is in sync, so none can be elected."""
     primary, cluster = lone_primary(is_cut_off=True)
