@@ -12,6 +12,9 @@ from typing import NamedTuple
 from starling.cluster.durability.data_files import DEFAULT_NAME, DataFile, DataFiles, SeenSnapshot
 from starling.cluster.spec.options import DIRECTIVES, ServerOptions
 
+ACCESS_SUFFIX = ".access"
+"""The changes that commands have made to users and passwords are in a file of that name with this suffix."""
+
 
 class Owner(NamedTuple):
     """`cluster_config_file` is "" for a standalone server. `snapshots` is keyed by `dbfilename`. After CONFIG

@@ -154,6 +154,7 @@ def test_a_saved_default_user_does_not_hide_a_later_edit_of_requirepass(launch, 
         ("A", "save, set B, rewrite, restart, load", "B"),
         ("A", "save, edit B, load", "B"),
         ("A", "save, edit B, line C, load", "C"),
+        ("A", "save, edit B, restrict, load", "B"),
         ("A", "line A, restart, edit B", "B"),
         ("A", "line C, restart, edit B", "C"),
         ("A", "set B, save, restart, line", "B"),
@@ -169,7 +170,7 @@ def test_the_latest_source_of_the_default_password_wins(launch, tmp_path, first,
     server = launch("starling", config=config, real_defaults=True)
     requests = {"save": "ACL SAVE", "load": "ACL LOAD", "rewrite": "CONFIG REWRITE"}
     requests |= {"set": "CONFIG SET requirepass {}", "setuser": "ACL SETUSER default resetpass >{}"}
-    requests["add"] = "ACL SETUSER default >{}"
+    requests |= {"add": "ACL SETUSER default >{}", "restrict": "ACL SETUSER default -flushall"}
     for step, _, password in (each.partition(" ") for each in f"{steps}, restart".split(", ")):
         if step == "restart":
             restart(server)
@@ -211,6 +212,30 @@ def test_an_empty_acl_file_is_refused(launch, tmp_path, text):
     assert "defines no user" in server.log
 
 
+@pytest.mark.parametrize("is_emptied_first", [True, False])
+@pytest.mark.parametrize("last", ["CONFIG SET requirepass C", "CONFIG REWRITE"])
+def test_an_emptied_acl_file_is_no_edit(launch, tmp_path, is_emptied_first, last):
+    (users := tmp_path / "users.acl").write_text(text := "user gone on >A +ping\nuser app on >A +ping\n")
+    server = launch("starling", config=f"aclfile {users}\n", real_defaults=True)
+    users.write_text("" if is_emptied_first else text)
+    server.run("ACL DELUSER gone", "ACL SETUSER app resetpass >B")
+    users.write_text("")
+    server.run(last)
+    users.write_text(text)
+    restart(server)
+    assert [valid(server.port, name) for name in ("gone", "app")] == ["", "B"]
+
+
+def test_a_new_line_wins_although_it_states_the_default(launch):
+    server = launch("starling", config="hz 10\n", real_defaults=True)
+    server.run("CONFIG SET acl-pubsub-default allchannels")
+    for line, value in (("", b"allchannels"), ("acl-pubsub-default resetchannels", b"resetchannels")):
+        server.config.write_text(line)
+        for _ in range(2):
+            restart(server)
+            assert value in server.do("CONFIG", "GET", "acl-pubsub-default")
+
+
 def test_requirepass_applies_if_the_acl_file_has_no_default_user(launch, tmp_path):
     (users := tmp_path / "users.acl").write_text("user app on >A\n")
     server = launch("starling", "--aclfile", str(users), "--requirepass", "B")
@@ -219,27 +244,40 @@ def test_requirepass_applies_if_the_acl_file_has_no_default_user(launch, tmp_pat
     assert valid(server.port) == "B"
 
 
-def test_a_new_node_gets_what_has_changed_since_the_autopilot_was_turned_off(up, starling, launch):
-    port = up()
-    where, ports = f"{HOST}:{port}", range(port, port + 3)
-    seeds = " ".join(f"{HOST}:{each}" for each in ports)
+def manage(ports, shards):
+    """Turns the autopilot on, or off for 0 shards."""
 
     def sharing():
         return {b"" in call(each, "CLUSTER", "SHARED", "STATUS") for each in ports}
 
-    def manage(shards):
-        for each in ports:
-            call(
-                each, "CONFIG", "SET", "cluster-seeds", seeds, "cluster-shards", shards, "cluster-replicas", 0
-            )
-        until("the switch", lambda: sharing() == {bool(shards)})
+    seeds = " ".join(f"{HOST}:{each}" for each in ports)
+    for each in ports:
+        call(each, "CONFIG", "SET", "cluster-seeds", seeds, "cluster-shards", shards, "cluster-replicas", 0)
+    until("the switch", lambda: sharing() == {bool(shards)})
 
-    manage(3)
+
+def test_acl_load_brings_back_no_shared_user_after_the_autopilot_is_turned_off(up, starling, tmp_path):
+    (users := tmp_path / "users.acl").write_text("user other on >A\n")
+    port = up("--option", f"aclfile={users}")
+    manage(ports := range(port, port + 3), 3)
+    starling("status", f"{HOST}:{port}", "--wait")
+    for name in ("gone", "rotated"):
+        call(port, "ACL", "SETUSER", name, "on", ">A", "+ping")
+    manage(ports, 0)
+    for request in ("DELUSER gone", "SETUSER rotated resetpass >B", "LOAD"):
+        call(port, "ACL", *request.split())
+    assert [valid(port, name) for name in ("gone", "rotated")] == ["", ""]
+
+
+def test_a_new_node_gets_what_has_changed_since_the_autopilot_was_turned_off(up, starling, launch):
+    port = up()
+    where, ports = f"{HOST}:{port}", range(port, port + 3)
+    manage(ports, 3)
     starling("status", where, "--wait")
     for name in ("gone", "rotated"):
         starling("acl", "setuser", where, name, "on", ">A", "+ping")
         call(port, "FUNCTION", "LOAD", library(1, name, name))
-    manage(0)
+    manage(ports, 0)
     for each in ports:
         call(each, "FUNCTION", "DELETE", "gone")
         call(each, "FUNCTION", "LOAD", "REPLACE", library(2, "rotated", "rotated"))

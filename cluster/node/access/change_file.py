@@ -20,7 +20,6 @@ from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.world import Wait, World
 from starling.cluster.session.acl.rules import as_text
 
-SUFFIX: Final = ".access"
 _TIMEOUT_MS: Final = 5000
 _RETRY_MS: Final = 1000
 _SPARE_LINES: Final = 100

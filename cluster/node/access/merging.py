@@ -21,7 +21,7 @@ class Change(NamedTuple):
     value: bytes | None
     """The directive's value or the user's rules, or None for a deleted user."""
     base: bytes | None
-    """The base_of() the configured value that it replaces."""
+    """The base_of() the configured value that it replaces, or None if the configuration states none."""
     version: int
     """The version of the shared entry that it replaces, or 0."""
 

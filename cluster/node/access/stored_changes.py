@@ -11,7 +11,8 @@ from contextlib import suppress
 from typing import Final
 
 from starling.cluster.core.data.shared_content import EMPTY, Key, Kind
-from starling.cluster.node.access.change_file import SUFFIX, ChangeFile, decode
+from starling.cluster.durability.owners import ACCESS_SUFFIX
+from starling.cluster.node.access.change_file import ChangeFile, decode
 from starling.cluster.node.access.merging import Change, base_of, merged, with_rules
 from starling.cluster.node.clients.ports import StartError
 from starling.cluster.node.config.comparison import Configured, evaluate
@@ -79,7 +80,9 @@ class StoredChanges:
 
     def _name(self) -> str:
         options = self._server.options
-        return (options.cluster_config_file if options.cluster_enabled else options.dbfilename) + SUFFIX
+        return (
+            options.cluster_config_file if options.cluster_enabled else options.dbfilename
+        ) + ACCESS_SUFFIX
 
     def _paths(self) -> list[str]:
         """After CONFIG SET of `dir` or `dbfilename`, the next start may use either place."""
@@ -95,7 +98,7 @@ class StoredChanges:
         try:
             data = files.read(name) if self._paths() or files.size_bytes(options.dbfilename) else None
             if data is None and options.cluster_enabled:  # It may have been standalone, with the same keys.
-                data = files.read(name := options.dbfilename + SUFFIX)
+                data = files.read(name := options.dbfilename + ACCESS_SUFFIX)
             return decode(data or b"")
         except (OSError, ValueError) as error:
             raise StartError(
@@ -190,10 +193,13 @@ class StoredChanges:
         changes, users = self._file.changes, self._server.users
         default = changes.get(DEFAULT_USER)
         for key in [key for key in changes if key[0] == Kind.USER]:
-            self._file.put(key, None)
+            if changes[key].version:  # Without a record, the shared entry that it has replaced would return.
+                self._put(key, self._in_force(key))
+            else:
+                self._file.put(key, None)
         if REQUIREPASS not in changes:
             return
-        password = self._in_force(REQUIREPASS) or b""
+        password = changes[REQUIREPASS].value or b""
         if default is None or not self._is_line_unedited(default):
             # The line is loaded after any edit of requirepass, and so is the later change.
             self._put(REQUIREPASS, merged(REQUIREPASS, changes[REQUIREPASS], self._configured(REQUIREPASS)))
@@ -231,7 +237,7 @@ class StoredChanges:
 
     def _take_edits(self) -> None:
         changes = self._file.changes
-        values = {key: merged(key, change, self._configured(key)) for key, change in changes.items()}
+        values = {key: self._merged(key, change) for key, change in changes.items()}
         if DEFAULT_USER in changes and REQUIREPASS in changes:
             configured, user = self._configured(REQUIREPASS) or b"", values[DEFAULT_USER] or b""
             is_edited = base_of(REQUIREPASS, configured) != changes[REQUIREPASS].base
@@ -244,6 +250,17 @@ class StoredChanges:
                 values[DEFAULT_USER] = with_credentials(user, [rule])
         for key, value in values.items():
             self._put(key, value)
+
+    def _merged(self, key: Key, change: Change) -> bytes | None:
+        is_unedited = change.base is None and self._is_implied(key)
+        return change.value if is_unedited else merged(key, change, self._configured(key))
+
+    def _is_implied(self, key: Key) -> bool:
+        """Whether a directive has a value without being stated. A line with that value is then an edit."""
+        options, name = self._configuration.options, as_text(key[1])
+        if key[0] != Kind.DIRECTIVE or name in options.given or options.is_external(name):
+            return False
+        return bool(self._configured(key))
 
     def _is_line_unedited(self, default: Change) -> bool:
         return credentials(self._configured(DEFAULT_USER)) == credentials(default.base)
@@ -268,7 +285,8 @@ class StoredChanges:
         configured, version = self._configured(key), self._version(key)
         is_watched = key in (DEFAULT_USER, REQUIREPASS) and self._may_hide_requirepass()
         is_needed = version or value != configured or is_watched
-        self._file.put(key, Change(value, base_of(key, configured), version) if is_needed else None)
+        base = None if self._is_implied(key) else base_of(key, configured)
+        self._file.put(key, Change(value, base, version) if is_needed else None)
 
     def _may_hide_requirepass(self) -> bool:
         is_external = self._configuration.options.is_external("requirepass")  # No save writes its hash.

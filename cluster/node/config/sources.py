@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from starling.cluster.node.config import file as config_file
+from starling.cluster.node.config.acl_file import is_empty
 from starling.cluster.node.config.file import CommandLine, ConfigError, UnreadableConfigError
 from starling.cluster.node.config.secret_sources import load_secrets
 from starling.cluster.node.config.text_files import matching_paths, read_text_file
@@ -103,6 +104,8 @@ class ConfigSources:
             if not has_only_files:
                 load_secrets(options, self._environment, read)
                 acl_text = read(options.aclfile)
+                if options.aclfile and is_empty(acl_text):  # No node starts with it, so it is no edit.
+                    raise UnreadableConfigError(f"{options.aclfile}: it defines no user")
         except ConfigError as error:
             raise OSError(0, f"{error.where} of {self._line.path or 'the flags'} is invalid") from None
         except OptionError:

@@ -12,6 +12,7 @@ from contextlib import suppress
 
 from starling.cluster.durability.data_files import UNREADABLE, SeenSnapshot
 from starling.cluster.durability.owners import (
+    ACCESS_SUFFIX,
     Neighbors,
     Owner,
     client_port,
@@ -103,6 +104,9 @@ class FileClaims:
             name = owner.cluster_config_file or next(iter(owner.snapshots))
             text = f"The AOF in {folder} belongs to the server with '{directive} {name}'."
             remedy = f"delete {folder}{owner_suffix(options)} and start with 'appendonly yes'"
+            if self._files.size_bytes(name + ACCESS_SUFFIX) is not None:
+                new_name = options.cluster_config_file if options.cluster_enabled else options.dbfilename
+                remedy = f"rename {name}{ACCESS_SUFFIX} to {new_name}{ACCESS_SUFFIX}, {remedy}"
             remedy += f" and 'appenddirname {folder}'" if folder != self._first else ""
         second = second_folder(options, self._first)
         # Starting empty would be a loss if the owner's clients come here, or if Redis would load this AOF.

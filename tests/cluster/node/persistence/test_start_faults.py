@@ -72,6 +72,13 @@ def test_new_flags_on_the_same_port_stop_the_start(before, after):
         written(**before).restart(**after)
 
 
+def test_the_advice_for_a_new_name_keeps_the_stored_password():
+    single = written()
+    single.connect().send(b"CONFIG SET requirepass A\r\n", wait_ms=300)
+    with pytest.raises(StartError, match=r"rename dump\.rdb\.access to b\.rdb\.access, delete"):
+        single.restart(dbfilename="b.rdb")
+
+
 def test_an_older_snapshot_under_the_new_name_does_not_hide_the_aof():
     single = written()
     single.connect().send(b"SAVE\r\nINCR a\r\n", wait_ms=300)
