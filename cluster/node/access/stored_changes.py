@@ -192,21 +192,21 @@ class StoredChanges:
         self._note_files(acl_text)
         changes, users = self._file.changes, self._server.users
         default = changes.get(DEFAULT_USER)
+        if default is not None and self._is_line_unedited(default):
+            if _has_retired_passwords(default):  # Loading the line again must not bring them back.
+                loaded = self._in_force(DEFAULT_USER) or b""
+                users.define(DEFAULT, with_credentials(loaded, credentials(default.value)))
+        elif REQUIREPASS in changes:
+            # The line is loaded after any edit of requirepass, and so is the later change.
+            self._put(REQUIREPASS, merged(REQUIREPASS, changes[REQUIREPASS], self._configured(REQUIREPASS)))
         for key in [key for key in changes if key[0] == Kind.USER]:
-            if changes[key].version:  # Without a record, the shared entry that it has replaced would return.
+            # Without a record, the shared entry that a change has replaced would return.
+            if changes[key].version:
                 self._put(key, self._in_force(key))
             else:
                 self._file.put(key, None)
-        if REQUIREPASS not in changes:
-            return
-        password = changes[REQUIREPASS].value or b""
-        if default is None or not self._is_line_unedited(default):
-            # The line is loaded after any edit of requirepass, and so is the later change.
-            self._put(REQUIREPASS, merged(REQUIREPASS, changes[REQUIREPASS], self._configured(REQUIREPASS)))
-        elif password and _has_replaced_line(default, rule := password_rule(password)):
-            # Loading the line again must not bring its passwords back.
-            users.define(DEFAULT, with_credentials(self._in_force(DEFAULT_USER) or b"", [rule]))
-        self._put(DEFAULT_USER, self._in_force(DEFAULT_USER))
+        if default is not None or REQUIREPASS in changes:
+            self._put(DEFAULT_USER, self._in_force(DEFAULT_USER))
 
     def drop_replaced(self) -> None:
         for key, change in [*self._file.changes.items()]:
@@ -340,7 +340,7 @@ class StoredChanges:
             self._take(found[0])
 
 
-def _has_replaced_line(default: Change, rule: bytes) -> bool:
-    """Whether the password of requirepass, as `rule`, has replaced those of the `user default` line."""
+def _has_retired_passwords(default: Change) -> bool:
+    """Whether the change has replaced a password of the configuration, or its lack of one, with another."""
     held = credentials(default.value)
-    return held == [rule] or (rule in held and rule not in credentials(default.base))
+    return held not in ([], [b"nopass"]) and not set(credentials(default.base)) <= set(held)
