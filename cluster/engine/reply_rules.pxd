@@ -47,3 +47,4 @@ cdef class ReplyRules:
     @cython.locals(need=Requirement)
     cpdef end_batch(self)
     cpdef bytes outcome(self, Requirement need, long long now_ms)
+    cdef bint _waits_on(self, Requirement need, long long now_ms) except -1

@@ -255,10 +255,16 @@ class ReplyRules:
             return b""
         if now_ms < need.deadline_ms:
             return None
-        if need.requests is not None:
-            self._resends.timed_out(need.requests, need.offset, self._server.clock.monotonic_ms())
-            need.requests = None
-        return need.timeout_error()
+        return None if need.requests is not None and self._waits_on(need, now_ms) else need.timeout_error()
+
+    def _waits_on(self, need: Requirement, now_ms: int) -> bool:
+        """Clients resend after a closed connection, so it stays open while this node would run that too."""
+        server = self._server
+        wait_ms = server.options.cluster_node_timeout
+        if need.requests:
+            self._resends.timed_out(need.requests, need.offset, server.clock.monotonic_ms(), wait_ms)
+            need.requests = []
+        return not server.lacks_in_sync_replicas and now_ms - need.deadline_ms < wait_ms
 
     def count_replaced(self, error: bytes, count: int) -> None:
         """Counts a result of outcome() that has replaced `count` replies, for INFO errorstats."""

@@ -24,7 +24,8 @@ class Requirement:
     - `redirects`: the reply sends the client to another shard, as ASK does. Like a write, it waits for the
       configured number of replicas.
     - `ends_connection`: an error would not do for this write, so the connection closes instead.
-    - `requests`: the requests that clients will resend if that happens (resends.py), or None.
+    - `requests`: the requests that clients will resend if that happens (resends.py), or None. It is empty
+      once they have been noted.
     - `is_lenient`: no error may take its place, so it is sent even if the disk fails.
     - `deadline_ms`: when the wait for replicas ends with an error. A slow disk alone causes none.
     """

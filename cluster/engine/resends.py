@@ -1,17 +1,14 @@
 """Keeps a client from applying an EXEC or a blocking pop again and again while the replicas stall.
 
-Such a request closes its connection if its acks do not arrive in time. Clients such as redis-py then resend
-it up to ten times, and unlike a dying Redis, this primary is still there to run it. So the same request is
-refused for a moment, while the stall lasts. Others are not, because phpredis hides a refused EXEC.
+Such a request gets no error if its acks are late. It waits until they arrive or this primary refuses writes,
+and then closes its connection. Meanwhile, a client such as redis-py may time out and resend it up to ten
+times. So the same request is refused while the stall lasts.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from typing import Final, NamedTuple
-
-WINDOW_MS: Final = 2000
-"""Clients resend at once, and give up at the first error reply."""
+from typing import NamedTuple
 
 
 class Request(NamedTuple):
@@ -36,12 +33,12 @@ class Resends:
         """The commands of those requests, so that others need no fingerprint. It is usually empty."""
         self._requests: dict[int, _TimedOut] = {}
 
-    def timed_out(self, requests: Iterable[Request], offset: int, now_ms: int) -> None:
+    def timed_out(self, requests: Iterable[Request], offset: int, now_ms: int, wait_ms: int) -> None:
         self._expire(now_ms)
         for each in requests:
             key = each.fingerprint()
             self._requests.pop(key, None)  # The oldest must stay first.
-            self._requests[key] = _TimedOut(offset, now_ms + WINDOW_MS)
+            self._requests[key] = _TimedOut(offset, now_ms + wait_ms)
             self.names.add(each.argv[0])
 
     def refuses(self, request: Request, acknowledged: int, now_ms: int) -> bool:

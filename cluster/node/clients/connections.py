@@ -407,8 +407,12 @@ class ClientConnection(WaitingConnection):
         return self._clients.now_ms() if self._clients.write_acks.is_on else 0
 
     def _refuses_resend(self, argv: list[bytes]) -> bool:
+        """phpredis would take an error to EXEC for a success, so that connection closes instead."""
+        closes = self.session.queue is not None and not self._is_routed
         error = self._clients.rules.refusal_of_resend(self.session, argv)
-        if error is not None:
+        if error is not None and closes:
+            self._close_lingering()
+        elif error is not None:
             self._replies.add(error, self.session.protocol, None)
         return error is not None
 

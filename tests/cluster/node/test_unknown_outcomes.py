@@ -83,32 +83,35 @@ def test_an_unacknowledged_exec_or_pop_closes_the_connection_after_the_earlier_r
 
 
 @pytest.mark.parametrize("name", ["exec", "blpop"])
-def test_a_resend_after_the_closed_connection_is_refused_until_the_replica_is_back(port, name):
+def test_an_exec_or_pop_outlasts_a_stall_and_a_resend_does_not_run(port, name):
     (lines, known), state = ENDING[name], commands(["GET {%s}n", "LLEN {%s}list"], port.tag)
     assert port.client.call("RPUSH", f"{{{port.tag}}}list", "b", "c") == 3
     port.stop_acks()
     port.client.send_all(*commands(lines, port.tag))
-    until_closed(port.client)
-    client = port.connect()
     for _ in range(2):
-        assert ask(client, *(each.replace("%s", port.tag) for each in lines)) == [
-            *known,
-            Uncertain.RESENT.error(),
-        ]
+        port.cluster.run(4000)
+        (client := port.connect()).send_all(*commands(lines, port.tag))
+        if name == "exec":  # phpredis would hide an error.
+            assert until_closed(client) == known
+        else:
+            assert client.reply() == Uncertain.RESENT.error()
     port.replica.world.resume()
-    port.cluster.run(100)
+    port.cluster.run(500)
+    assert type(port.client.replies[-1]) is list
+    client = port.connect()
     assert [client.call(*each) for each in state] == ([b"1", 3] if name == "exec" else [None, 2])
     assert type(ask(client, *(each.replace("%s", port.tag) for each in lines))[-1]) is list
 
 
 def test_another_transaction_is_not_taken_for_a_resend(port):
     port.stop_acks()
-    for value in "ab":
-        client = port.connect()
+    clients = [port.connect() for _ in "ab"]
+    for client, value in zip(clients, "ab", strict=True):
         client.send_all(["MULTI"], ["RPUSH", f"{{{port.tag}}}list", value], ["EXEC"])
-        assert until_closed(client) == [b"OK", b"QUEUED"]
+        port.cluster.run(2000)
     port.replica.world.resume()
-    assert port.connect().call("LLEN", f"{{{port.tag}}}list") == 3
+    port.cluster.run(500)
+    assert [client.replies[-1] for client in clients] == [[2], [3]]
 
 
 def test_a_held_reply_before_the_exec_is_not_lost():

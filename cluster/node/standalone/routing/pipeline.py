@@ -37,7 +37,7 @@ _GIVEN_UP: Final = b"MASTERDOWN No primary had taken the request when the connec
 _ENDING: Final = (_GIVEN_UP, Uncertain.IN_PART.error(_GIVEN_UP), LOST)
 """The errors that end the connection of a client that has given up."""
 _RESENT: Final = Uncertain.RESENT.error()
-"""This error must reach the client, or it would resend once more."""
+"""A pop gets this error, or its client would resend once more."""
 _OWN_ERRORS: Final = (Uncertain.NODE_LOST, Uncertain.IN_PART, Uncertain.CLIENTS_KILLED)
 """The entry node counts these for INFO errorstats. The others were counted where they arose."""
 
@@ -251,7 +251,7 @@ class Pipeline:
         if [each for each in _OWN_ERRORS if each.matches(error)]:
             self._tunnels.server.statistics.count_error(error)
         # phpredis would take a refused EXEC for a success, where a dead Redis gives it a connection error.
-        is_refused_exec = error.startswith(b"MASTERDOWN ") and request.argv[0].lower() == b"exec"
+        is_refused_exec = error.startswith((b"MASTERDOWN ", _RESENT)) and request.argv[0].lower() == b"exec"
         if is_refused_exec or (request.ends_connection and is_uncertain(error) and error != _RESENT):
             self._session.close_after_reply = self.replies.is_truncated = True
             return False
