@@ -190,15 +190,13 @@ class StoredChanges:
 
     def users_loaded(self, acl_text: str) -> None:
         self._note_files(acl_text)
-        changes, users = self._file.changes, self._server.users
+        changes = self._file.changes
         default = changes.get(DEFAULT_USER)
-        if default is not None and self._is_line_unedited(default):
-            if _has_retired_passwords(default):  # Loading the line again must not bring them back.
-                loaded = self._in_force(DEFAULT_USER) or b""
-                users.define(DEFAULT, with_credentials(loaded, credentials(default.value)))
-        elif REQUIREPASS in changes:
+        if any(_differs(key, changes[key]) for key in (DEFAULT_USER, REQUIREPASS) if key in changes):
+            self._keep_default_passwords()
+        elif REQUIREPASS in changes and (default is None or not self._is_line_unedited(default)):
             # The line is loaded after any edit of requirepass, and so is the later change.
-            self._put(REQUIREPASS, merged(REQUIREPASS, changes[REQUIREPASS], self._configured(REQUIREPASS)))
+            self._put(REQUIREPASS, self._configured(REQUIREPASS))
         for key in [key for key in changes if key[0] == Kind.USER]:
             # Without a record, the shared entry that a change has replaced would return.
             if changes[key].version:
@@ -207,6 +205,17 @@ class StoredChanges:
                 self._file.put(key, None)
         if default is not None or REQUIREPASS in changes:
             self._put(DEFAULT_USER, self._in_force(DEFAULT_USER))
+
+    def _keep_default_passwords(self) -> None:
+        """Gives the default user the passwords that a restart would, so that ACL LOAD revives none. As in
+        Redis, it still undoes commands that have only let more clients in.
+        """
+        self._take_edits()
+        stated, change = credentials(self._configured(DEFAULT_USER)), self._file.changes.get(DEFAULT_USER)
+        kept = stated if change is None else credentials(change.value)
+        if kept == [b"nopass"] or set(stated) <= set(kept):
+            kept = stated
+        self._server.users.define(DEFAULT, with_credentials(self._in_force(DEFAULT_USER) or b"", kept))
 
     def drop_replaced(self) -> None:
         for key, change in [*self._file.changes.items()]:
@@ -338,9 +347,3 @@ class StoredChanges:
         wait(wait_ms)
         with suppress(UserError, IndexError):
             self._take(found[0])
-
-
-def _has_retired_passwords(default: Change) -> bool:
-    """Whether the change has replaced a password of the configuration, or its lack of one, with another."""
-    held = credentials(default.value)
-    return held not in ([], [b"nopass"]) and not set(credentials(default.base)) <= set(held)
