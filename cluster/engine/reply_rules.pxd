@@ -38,6 +38,7 @@ cdef class ReplyRules:
                                       long long began_count, long long now_ms)
     cpdef bint ends_connection(self, Session session, list argv) except -1
     cdef bint _is_ending(self, Session session, list argv) except -1
+    cdef bint _may_be_resent(self, Session session, list argv) except -1
     cpdef note_request(self, Requirement need, Session session, list argv, list queue)
     @cython.locals(need=Requirement, is_ending=cython.bint)
     cdef Requirement _for_write(self, Session session, list argv, long long offset, long long aof_bytes)

@@ -138,12 +138,16 @@ class ReplyRules:
         # The entry node of a routed client closes that client's connection.
         return session.origin.stream is None and ends_connection(session.last_command, argv)
 
+    def _may_be_resent(self, session: Session, argv: list[bytes]) -> bool:
+        """Like ends_connection(), but also true if an entry node closes the connection."""
+        name = session.last_command
+        return name is not self._ordinary_command and name in _MAY_END and ends_connection(name, argv)
+
     def note_request(
         self, need: Requirement, session: Session, argv: list[bytes], queue: list[list[bytes]] | None
     ) -> None:
         """Remembers a request whose connection closes, here or on an entry node, if `need` fails."""
-        name = session.last_command
-        if name in _MAY_END and (need.writes or need.may_have_written) and ends_connection(name, argv):
+        if (need.writes or need.may_have_written) and self._may_be_resent(session, argv):
             if need.requests is None:
                 need.requests = []
             need.requests.append(Request(session.user, session.database, _EXEC if queue else argv, queue))
@@ -153,6 +157,8 @@ class ReplyRules:
         server, queue = self._server, session.queue
         if not (session.authenticated and session.replies_on and (queue is None or argv[0].lower() in _EXEC)):
             return None
+        if self._replication.primary is not None:
+            return None  # The client needs its redirect.
         request = Request(session.user, session.database, _EXEC if queue else argv, queue)
         if not self._resends.refuses(request, self._acks.acknowledged, server.clock.monotonic_ms()):
             return None
@@ -170,7 +176,12 @@ class ReplyRules:
         if offset >= 0 and self._acks.note_write(offset) and not aof_bytes:
             return None
         need, is_ending = self._writes, self.ends_connection(session, argv)
-        if need is None or (need.offset < 0) != (offset < 0) or need.ends_connection != is_ending:
+        if (
+            need is None
+            or (need.offset < 0) != (offset < 0)
+            or need.ends_connection != is_ending
+            or (need.requests is not None) != self._may_be_resent(session, argv)
+        ):
             need = self._writes = Requirement(aof_bytes)
             need.writes, need.ends_connection = True, is_ending
         need.aof_bytes = max(need.aof_bytes, aof_bytes)

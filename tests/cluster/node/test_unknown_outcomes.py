@@ -114,6 +114,21 @@ def test_another_transaction_is_not_taken_for_a_resend(port):
     assert [client.replies[-1] for client in clients] == [[2], [3]]
 
 
+def test_a_demoted_primary_redirects_a_resend():
+    port = Port("own")
+    (pop,) = commands(ENDING["blpop"][0], port.tag)
+    port.stop_acks()
+    port.client.send(*pop)
+    port.cluster.run(2000)
+    port.primary.world.pause()
+    port.replica.world.resume()
+    assert port.replica.call("CLUSTER", "FAILOVER", "TAKEOVER") == b"OK"
+    port.cluster.run(500)
+    port.primary.world.resume()
+    port.cluster.until(lambda: port.primary.core.me.is_replica, 5000)
+    assert port.connect().call(*pop).startswith(b"MOVED")
+
+
 def test_a_held_reply_before_the_exec_is_not_lost():
     port = Port("own")
     port.stop_acks()
