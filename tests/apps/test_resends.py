@@ -1,4 +1,4 @@
-"""redis-py resends after a timeout or a lost connection. While the replicas stall, that must apply nothing twice."""
+"""Clients resend after a timeout or a lost connection. A stall of the replicas must apply nothing twice."""
 
 from contextlib import ExitStack
 
