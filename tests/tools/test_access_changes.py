@@ -169,6 +169,7 @@ def test_a_saved_default_user_does_not_hide_a_later_edit_of_requirepass(launch, 
         ("A", "set B, edit C, load", "C"),
         ("A", "set B, setuser A, load", "A"),
         ("A", "edit B, setuser B, load", "B"),
+        ("", "setuser B, edit B, load, load", "B"),
         ("A", "restrict, edit B, load", "B"),
         ("A", "save, edit B, restart, setuser C, load", "C"),
         ("A", "save, setuser B, line C, load", "C"),
@@ -191,7 +192,7 @@ def test_the_latest_source_of_the_default_password_wins(launch, tmp_path, first,
             users.write_text(admin + f"user default on >{password} ~* &* +@all\n" * bool(password))
         else:
             server.run("AUTH admin any", requests[step].format(password))
-        if step == "load" and "edit" not in steps:
+        if step == "load" and steps != "save, edit B, load":
             assert valid(server.port) == passwords
     assert valid(server.port) == passwords
 

@@ -192,7 +192,8 @@ class StoredChanges:
         self._note_files(acl_text)
         changes = self._file.changes
         default = changes.get(DEFAULT_USER)
-        if any(_differs(key, changes[key]) for key in (DEFAULT_USER, REQUIREPASS) if key in changes):
+        is_changed = any(_differs(key, changes[key]) for key in (DEFAULT_USER, REQUIREPASS) if key in changes)
+        if is_changed or self._relies_on_requirepass():
             self._keep_default_passwords()
         elif REQUIREPASS in changes and (default is None or not self._is_line_unedited(default)):
             # The line is loaded after any edit of requirepass, and so is the later change.
@@ -205,6 +206,11 @@ class StoredChanges:
                 self._file.put(key, None)
         if default is not None or REQUIREPASS in changes:
             self._put(DEFAULT_USER, self._in_force(DEFAULT_USER))
+
+    def _relies_on_requirepass(self) -> bool:
+        """The requirepass in force may be older than that of the files, which a command has already set."""
+        is_stated_elsewhere = self._version(DEFAULT_USER) or self._evaluation().has_default_line
+        return bool(self._configured(REQUIREPASS)) and not is_stated_elsewhere
 
     def _keep_default_passwords(self) -> None:
         """Gives the default user the passwords that a restart would, so that ACL LOAD revives none. As in
