@@ -32,8 +32,11 @@ from starling.protocol.resp.types import NULL_ARRAY, QUEUED, ErrorReply, Reply
 
 _NORMAL, _PUBSUB, _QUEUED, _NULL_ARRAY, _NEVER = Kind.NORMAL, Kind.PUBSUB, QUEUED, NULL_ARRAY, NEVER
 _EXEC = [b"exec"]
-_NOT_EXECUTED = (b"EXECABORT ", b"ERR EXEC without MULTI")
 _MAY_END = ENDING_COMMANDS | {"restore-asking"}
+
+
+def _is_aborted(entry: CommandEntry, error: ErrorReply) -> bool:
+    return entry.name == "exec" and error.startswith((b"EXECABORT ", b"ERR EXEC without MULTI"))
 
 
 class ReplyRules:
@@ -84,15 +87,13 @@ class ReplyRules:
         entry = (
             self._table.find_propagated(_EXEC) if session.last_command == "exec" else self._table.find(argv)
         )
-        if entry is None:
+        if entry is None or (type(reply) is ErrorReply and _is_aborted(entry, reply)):
             return None
         # A script can return any error, so the text does not show whether the request was executed.
         if type(reply) is ErrorReply and reply is session.rejection:
             if not reply.startswith(b"ASK "):
                 return None
             return self._for_redirect(self._unsafe.of_keys(entry, argv), has_acks=has_acks)
-        if type(reply) is ErrorReply and entry.name == "exec" and reply.startswith(_NOT_EXECUTED):
-            return None
         if aof_bytes and entry.writes and not entry.is_keyed:
             self._unsafe.add_unlisted()
         has_written = aof_bytes != 0 and began_count != self._unsafe.count
