@@ -1,8 +1,10 @@
 """Lets the slots of a key-by-key reshard, each of which changes two claims, share their rumors.
 
-Only claims that drop slots are held back. One that gains a slot is not: if the target went down before the
-members had it, a successor of the source could inherit the slot, and the target would delete its keys. A new
-role or config epoch, as after a failover, ends the burst and is gossiped at once.
+Without cluster-write-acks, only claims that drop slots are held back. One that gains a slot is not: if the
+target went down before the members had it, a successor of the source could inherit the slot, and the target
+would delete its keys. With write acks, both shards have stored the move before any claim, so the target's
+claims share their rumors too. A new role or config epoch, as after a failover, ends the burst and is gossiped
+at once.
 
 A burst begins when more than BUSY_CLAIMS such changes follow each other, each within a second. The source
 then gossips its claim only once a second, or more often with cluster-write-acks or a short node timeout. It
@@ -80,7 +82,8 @@ class ClaimBursts:
             self._own.count(now_ms)
         else:
             self._own = _Burst()
-        self.is_held = not has_gained and self._own.is_active(now_ms) and now_ms < self._held_until_ms
+        may_wait = not has_gained or bool(self._env.settings.write_acks)
+        self.is_held = may_wait and self._own.is_active(now_ms) and now_ms < self._held_until_ms
         if not self.is_held:
             self._spread()
 

@@ -52,6 +52,18 @@ def test_only_the_rumors_of_the_target_grow_with_the_slots(cluster):
     assert saves <= 2 + took_ms // SLOT_SAVE_DELAY_MS
 
 
+@pytest.mark.slow
+def test_with_write_acks_no_rumors_grow_with_the_slots():
+    cluster = formed_cluster(6, primaries=3, real_defaults=True, repl_diskless_sync_delay="0")
+    cluster.run(2000)
+    before = counts(cluster)
+    move(cluster, 100, pause_ms=10)
+    took_ms, rumors, *_ = (new - old for old, new in zip(before, counts(cluster), strict=True))
+    assert rumors <= 4 * (BUSY_CLAIMS + 2 + took_ms // PERIOD_MS) < 200
+    cluster.run(PERIOD_MS + SPREAD_MS)
+    assert owners(cluster, 99) == {cluster.hosts[1].node_id}
+
+
 @pytest.mark.parametrize(("count", "held_ms"), [(1, 0), (12, PERIOD_MS)])
 def test_the_first_slot_spreads_at_once_and_the_last_within_a_period(cluster, count, held_ms):
     move(cluster, count)
