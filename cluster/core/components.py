@@ -288,9 +288,11 @@ class Components:
         )
         self._ticks = (*(each.tick for each in timed_components), self.roles.leave_replica_chain)
         updated_components = (self.health, self.grants, self.atomic, self.autopilot, self.shared)
-        probing = (self.prober, self.suspicion, self.read_lease, self.in_sync, self.capabilities)
+        judging = (self.suspicion, self.in_sync, self.capabilities)
+        probing = (self.prober, self.read_lease, *judging)
         periodic = (self.discovery, self.autopilot)
         self._probe_deadlines = tuple(each.deadline_ms for each in probing)
+        self._verdict_deadlines = tuple(each.deadline_ms for each in judging)
         self._periodic_deadlines = tuple(each.deadline_ms for each in periodic)
         self._other_deadlines = tuple(
             each.deadline_ms
@@ -304,6 +306,14 @@ class Components:
         self.id_check.tick()
         for tick in (self.discovery.tick,) if self.id_check.pauses_timers else self._ticks:
             tick()
+
+    def tick_probes(self, now_ms: int) -> bool:
+        """Sends the probes that are due, and returns True, if a steady node has no other work."""
+        if self.prober.awaits_acks or _earliest_ms(self._verdict_deadlines) <= now_ms:
+            return False
+        self.prober.tick()
+        self.read_lease.tick()
+        return True
 
     def deadline_ms(self) -> tuple[int, int]:
         """Returns when tick() is due, and until when this node is steady (steady.py), or 0."""

@@ -170,12 +170,18 @@ class Core:
         """Runs all timers that are due, such as those for probes, gossip retransmissions and elections. The
         `status` is applied first, because candidates are ranked by it.
         """
-        steady_until_ms = self._begin(now_ms)
+        steady_until_ms, components = self._begin(now_ms), self._components
         if status is not None:
             self._commands.execute(status)
             if now_ms >= steady_until_ms:
                 self._settle()
-        self._components.tick()
+        is_routine = now_ms < steady_until_ms and components.steady.is_routine_tick(now_ms, status)
+        if is_routine and components.tick_probes(now_ms):
+            self._steady_until_ms = steady_until_ms
+            self.outbox.end_input(self._render)
+            return
+        components.steady.note_full_tick(now_ms, status)
+        components.tick()
         self._settle()
 
     def deadline_ms(self) -> int:
@@ -190,6 +196,11 @@ class Core:
     def is_settled(self) -> bool:
         """Whether no I/O is pending and the last result of deadline_ms() still holds."""
         return self._deadline_ms is not None and not self.outbox.effects and not self.unsent_publications
+
+    @property
+    def is_steady(self) -> bool:
+        """Whether the cluster is healthy, and this node has only periodic work (steady.py)."""
+        return self._steady_until_ms > 0
 
     def take_effects(self) -> list[Effect]:
         """Removes and returns the pending effects, which the server must carry out in order."""

@@ -2,10 +2,11 @@
 
 After an input, the core normally lets every component react, and asks each for its deadline. That costs more
 than the probe itself. A node is *steady* if the cluster is healthy, and no component has a deadline except
-for periodic work. It then asks only the components that use probes after a *routine* probe or ack.
+for periodic work. It then asks only the components that use probes after a *routine* probe or ack, and after
+a timer tick that only has to send probes.
 
-Every other input, including each timer tick, asks all components again. So no component has to announce that
-it has work.
+Every other input asks all components again, and so does a tick at least once a second. So no component has
+to announce that it has work.
 """
 
 from __future__ import annotations
@@ -13,8 +14,11 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from starling.cluster.core.effects import Address
+from starling.cluster.core.server_reports import ReplicationStatus
 from starling.cluster.core.state import parts
 from starling.protocol.gossip.messages import Ack, Message, Probe
+
+FULL_TICK_MS = 1000
 
 
 @dataclass(eq=False, repr=False)
@@ -25,6 +29,17 @@ class Steady:
     _epochs: parts.Epochs
     _local_copy: parts.LocalCopy
     _identity: parts.Identity
+
+    def __post_init__(self) -> None:
+        self._status: ReplicationStatus | None = None
+        self._full_tick_due_ms = 0
+
+    def is_routine_tick(self, now_ms: int, status: ReplicationStatus | None) -> bool:
+        """Whether a tick reports the same as the last full one, which was recent."""
+        return now_ms < self._full_tick_due_ms and status == self._status
+
+    def note_full_tick(self, now_ms: int, status: ReplicationStatus | None) -> None:
+        self._status, self._full_tick_due_ms = status, now_ms + FULL_TICK_MS
 
     def is_healthy(self) -> bool:
         """Whether all members are up, no slot is moving, and a replica has its link."""

@@ -164,6 +164,10 @@ class Prober:
             heapq.heappop(self._due)
         return next_ms
 
+    @property
+    def awaits_acks(self) -> bool:
+        return bool(self._waiting or self._sample)
+
     def silent(self, timeout_ms: int) -> list[Peer]:
         """Returns the members that have left a probe unanswered for `timeout_ms` and are not PFAIL yet."""
         found: dict[str, Peer] = {}

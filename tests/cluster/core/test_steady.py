@@ -45,6 +45,13 @@ def test_only_an_ack_with_news_reaches_all_components(monkeypatch, field):
     assert bool(updated) == bool(field)
 
 
+def test_a_steady_node_asks_all_components_once_a_second(monkeypatch):
+    cluster, ticked, tick = formed(3, run_ms=5000), [], Components.tick
+    monkeypatch.setattr(Components, "tick", lambda components: ticked.append(tick(components)))
+    cluster.run(6000)
+    assert 4 <= len(ticked) / len(cluster.nodes) <= 7
+
+
 def test_the_server_is_notified_of_a_renewed_read_lease_only_if_it_had_ended():
     cluster = formed(3)
     for name in cluster.nodes:

@@ -94,11 +94,10 @@ class ReadLease:
 
     def may_rely_on(self, members: tuple[str, ...]) -> bool:
         """Returns whether these replicas renew their promises in time for a replica lease."""
-        return (
-            self._settings.uses_replica_leases
-            and bool(members)
-            and all(self._replica_promise(each).after(5) > self._env.now_ms for each in members)
-        )
+        for each in members:
+            if self._replica_promise(each).after(5) <= self._env.now_ms:
+                return False
+        return bool(members) and self._settings.uses_replica_leases
 
     def _replica_promise(self, node_id: str) -> _Promise:
         return self._by_replicas.get(node_id, _NO_PROMISE) if self._members.get(node_id) else _NO_PROMISE
