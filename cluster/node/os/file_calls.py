@@ -1,6 +1,6 @@
 """The system calls on files. The simulator replaces only these, and so runs the real code above them."""
 
-# ruff: noqa: PTH102, PTH104, PTH108, PTH109, PTH116, PTH118, PTH208
+# ruff: noqa: PTH102, PTH104, PTH108, PTH109, PTH116, PTH208
 
 from __future__ import annotations
 
@@ -114,7 +114,8 @@ class OsFileCalls:
         self._pid, self._on_wait = os.getpid(), on_wait
 
     def _path(self, name: str) -> str:
-        return os.path.join(self._thread.folder, name) if name else name
+        folder = self._thread.folder
+        return f"{folder}/{name}" if folder and name and name[0] != "/" else name
 
     def open(self, name: str, flags: int) -> int:
         return open_file(self._path(name), flags, 0o600)

@@ -7,8 +7,8 @@ import threading
 from collections.abc import Callable
 from queue import Empty, SimpleQueue
 
-IDLE_S = 0.6
-"""How long a thread waits for another job before it ends."""
+IDLE_S = 2.0
+"""How long a thread waits for another job before it ends. That spans the periodic check of the AOF."""
 
 
 class Threads:
