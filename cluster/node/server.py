@@ -34,6 +34,7 @@ from starling.cluster.node.config.changes import ConfigChanges
 from starling.cluster.node.config.file_check import FileCheck
 from starling.cluster.node.config.sources import Configuration
 from starling.cluster.node.engine_host import NodeEngineHost, ProcessInfo
+from starling.cluster.node.idleness import IDLE_TICKS, Idleness
 from starling.cluster.node.lifecycle import last_replies
 from starling.cluster.node.lifecycle.health import HealthCheck
 from starling.cluster.node.lifecycle.shutdown import Shutdown
@@ -375,6 +376,11 @@ class ServerNode:
         yield always
         if server.faults.pauses_cron:
             return
+        self._cron_ticks += 1
+        if self.options.watchdog_period:
+            yield {"watchdog": partial(self.world.arm_watchdog, self.options.watchdog_period)}
+        if self._idleness.tick() and self._cron_ticks % IDLE_TICKS:
+            return
         if self.is_loaded:
             yield data
             if self.transfers.running:
@@ -390,14 +396,15 @@ class ServerNode:
                 # raised an exception, no other would follow, so flush here after any error.
                 self._errors_seen = self.errors.count
                 yield {"replication stream": self.replicas.flush}
-        if self.options.watchdog_period:
-            yield {"watchdog": partial(self.world.arm_watchdog, self.options.watchdog_period)}
-        self._cron_ticks += 1
         if self._cron_ticks % TICKS_PER_SECOND == 0:
             yield {"clients": self.clients.tick, "TLS reload": self.config_changes.reload_tls}
             if cluster is not None:
                 yield {"cluster bus": cluster.bus.tick, "standalone port": cluster.standalone.tick}
         yield last
+
+    @cached_property
+    def _idleness(self) -> Idleness:
+        return Idleness(self.server, self.persistence.rdb, self.write_acks)
 
     @cached_property
     def _usual_steps(self) -> tuple[Steps, ...]:

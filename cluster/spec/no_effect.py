@@ -15,7 +15,8 @@ _REASONS: Final = {
     "Hash tables resize in one step when they need to.": "activerehashing",
     "Large values are always freed lazily.": "lazyfree-lazy-server-del "
     "lazyfree-lazy-user-del replica-lazy-flush",
-    "Deadlines have their own timers, and other periodic work runs ten times a second.": "hz dynamic-hz",
+    "Deadlines have their own timers. Other periodic work runs ten times a second, or twice on an idle "
+    "node.": "hz dynamic-hz",
     "Active expiry continues until no expired key is left, using at most a quarter of the time.": ""
     "active-expire-effort",
     "A crash does not test the memory.": "crash-memcheck-enabled",

@@ -55,6 +55,7 @@ def test_failing_expiry_does_not_stop_fsync_or_blocking_timeouts():
 
 
 def test_errors_are_all_counted_and_logged_at_a_limited_rate_with_a_traceback(single, raw):
+    single.node._idleness.tick = lambda: False
     single.node.failover.tick = broken
     single.simulation.run_for(LOG_INTERVAL_MS)
     assert logged(single, "Unhandled error in cron (failover): RuntimeError('broken')") == 1

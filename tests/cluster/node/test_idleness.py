@@ -1,0 +1,42 @@
+"""An idle node runs its periodic tasks less often, and is as punctual as a busy one where that shows."""
+
+from tests.cluster.node.simulated import formed_cluster
+from tests.cluster.node.single import SingleNode
+
+
+def runs_in_a_second(node, run):
+    """Counts the ticks that ran all tasks, by the samples for INFO that each of them takes."""
+    samples = node.server.statistics._samples
+    samples.clear()
+    run(1000)
+    return len(samples)
+
+
+def test_a_node_slows_down_after_its_last_request_but_not_for_a_ping():
+    single = SingleNode(real_defaults=True)
+    raw, run = single.connect(), single.simulation.run_for
+    for request, runs in ((b"PING\r\n", 2), (b"GET k\r\n", 10), (b"SET k v\r\n", 10)):
+        run(4000)
+        assert runs_in_a_second(single.node, run) == 2
+        raw.send(request, 0)
+        assert runs_in_a_second(single.node, run) == runs
+
+
+def test_keys_expire_on_time():
+    single = SingleNode(notify_keyspace_events="Ex")
+    subscriber, expiries_ms = single.connect(), range(5000, 30_000, 4130)
+    subscriber.send(b"SUBSCRIBE __keyevent@0__:expired\r\n", 10)
+    began_ms = single.simulation.now_ms
+    single.connect().send(b"".join(b"SET %d v PX %d\r\n" % (each, each) for each in expiries_ms), 0)
+    for each in expiries_ms:
+        assert b"\r\n%d\r\n" % each in subscriber.take(began_ms + each + 140 - single.simulation.now_ms)
+
+
+def test_a_cluster_is_idle_until_a_member_fails():
+    cluster = formed_cluster(6, primaries=3, real_defaults=True, repl_diskless_sync_delay="0")
+    cluster.run(5000)
+    assert {runs_in_a_second(host.node, cluster.run) for host in cluster.hosts} == {2}
+    victim, *others = cluster.hosts
+    victim.crash()
+    cluster.until(lambda: all(host.core.members.failing for host in others), 30_000)
+    assert {runs_in_a_second(host.node, cluster.run) for host in others} == {10}
