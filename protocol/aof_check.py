@@ -10,13 +10,13 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Generator, Iterator
-from dataclasses import dataclass
 from itertools import chain, count, islice
 from typing import Final, NamedTuple, TypeAlias, TypeVar
 from zlib import crc32
 
 from starling.protocol.aof import ANNOTATION_BYTES_MAX, HEADER_BYTES_MAX, AofReader, CorruptAof
 from starling.protocol.aof_trailers import BATCH, CHECKSUM, RUN, SEED_LINE, UNTRACKED, crc_after
+from starling.protocol.values import mutable
 
 PART_BYTES: Final = 256 << 10
 _SECTOR_BYTES: Final = 512
@@ -60,7 +60,7 @@ class Batch(NamedTuple):
     crc: int
 
 
-@dataclass(slots=True)
+@mutable
 class Verdict:
     """The first `good_bytes` of the file can be parsed, and `error` says why the rest cannot."""
 

@@ -6,13 +6,13 @@ Source: https://redis.io/docs/latest/operate/oss_and_stack/management/persistenc
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass, field
+from dataclasses import field
 from io import BytesIO
 from typing import Final
 
 from starling.protocol.integers import parse_integer
 from starling.protocol.resp.inline import split_args
-from starling.protocol.values import value
+from starling.protocol.values import mutable, value
 
 BASE: Final = "b"
 INCREMENT: Final = "i"
@@ -48,7 +48,7 @@ class AofFile:
     kind: str
 
 
-@dataclass(slots=True)
+@mutable
 class Manifest:
     """The files of an AOF. The data is the optional base file followed by the incremental files in order.
 

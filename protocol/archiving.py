@@ -11,8 +11,10 @@
 from __future__ import annotations
 
 import json
-from dataclasses import asdict, dataclass, field, fields
+from dataclasses import asdict, field, fields
 from typing import Final
+
+from starling.protocol.values import mutable
 
 STREAM_OPTION: Final = "archive-stream"
 POINT_OPTION: Final = "archive-point"
@@ -37,7 +39,7 @@ def decode_aliases(text: str) -> dict[bytes, bytes]:
     return {bytes.fromhex(new): bytes.fromhex(old) for new, old in pairs}
 
 
-@dataclass(slots=True)
+@mutable
 class NodeState:
     """A node between two requests. It travels as a JSON object, whose readers skip unknown members."""
 

@@ -23,11 +23,12 @@ The JSON object may have these members; unknown ones are ignored:
 from __future__ import annotations
 
 import json
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Any, Final
 
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.messages import ClaimFact
+from starling.protocol.values import mutable
 
 PREFIX: Final = b"slot-state:"
 RDB_FIELD: Final = b"slot-state"
@@ -36,7 +37,7 @@ DatabaseKey = tuple[int, bytes]
 """A database's index and a key's name."""
 
 
-@dataclass(slots=True)
+@mutable
 class SlotRecord:
     """A change to a primary's slot migration state, such as MIGRATING and IMPORTING flags, for replicas and
     files.

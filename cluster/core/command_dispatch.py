@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
 from starling.cluster.core import admin_commands as admin
 from starling.cluster.core import server_reports as reports
 from starling.cluster.core import unsharded
@@ -18,6 +16,7 @@ from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import parts
 from starling.protocol.data_state import DataState
 from starling.protocol.position import Content
+from starling.protocol.values import component
 
 _NEED_THE_ID = (
     admin.Meet,
@@ -29,7 +28,7 @@ _NEED_THE_ID = (
 )
 
 
-@dataclass(eq=False, repr=False)
+@component
 class CommandDispatch:
     _env: parts.Environment
     _outbox: parts.Outbox

@@ -12,17 +12,16 @@ primary remembers its own vote.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
 from starling.cluster.core.state import parts
 from starling.protocol.gossip import slotset
+from starling.protocol.values import component
 
 REJOIN_DELAY_MIN_MS = 500
 REJOIN_DELAY_MAX_MS = 5000
 RESTART_DELAY_MS = 2000
 
 
-@dataclass(eq=False, repr=False)
+@component
 class Health:
     """Keeps the cluster state (`SlotMap.is_ok`) up to date, along with the per-slot tables of what this node
     serves as a primary (`serving`) and as a replica (`reading`).

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
 from starling.cluster.core.components import Components
 from starling.cluster.core.effects import Address
 from starling.cluster.core.membership.standing import address_of
@@ -16,11 +14,12 @@ from starling.protocol.gossip.autopilot_messages import AutopilotMessage
 from starling.protocol.gossip.discovery import Removed
 from starling.protocol.gossip.identity import IdCheck, IdInUse, IdStatus
 from starling.protocol.gossip.voter_messages import VoterPromise, VoterProposal, VoterState
+from starling.protocol.values import component
 
 _ID_MESSAGES = IdCheck, IdStatus, IdInUse
 
 
-@dataclass(eq=False, repr=False)
+@component
 class MessageDispatch:
     _outbox: parts.Outbox
     _members: parts.Members

@@ -36,7 +36,7 @@ Source: https://redis.io/docs/latest/commands/cluster-nodes/
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from functools import lru_cache
 from operator import attrgetter
 
@@ -54,6 +54,7 @@ from starling.cluster.core.state.tombstones import tombstones_from_text
 from starling.cluster.core.state.voters import SavedVoterList
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.messages import VERSION_MAX, SyncRecord, Tombstone, VoterList
+from starling.protocol.values import mutable
 
 _UNSHARDED = "cluster-unsharded:"
 """Precedes the incarnation in an unsharded cluster."""
@@ -239,7 +240,7 @@ def _saved_fields(peer: Peer) -> str:
     return f"{text},shard-id={peer.shard_id}" if peer.shard_id else text
 
 
-@dataclass(slots=True)
+@mutable
 class SavedView:
     """The parsed contents of nodes.conf. Each peer's slots are in its `claims`."""
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
 
 from starling.cluster.core import client_addresses, nodes_format
 from starling.cluster.core.data.migration_records import ENDED, SlotMigration
@@ -12,9 +11,10 @@ from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import parts
 from starling.cluster.spec.client_origin import PLAIN_ORIGIN, ClientOrigin
 from starling.protocol.gossip import slotset
+from starling.protocol.values import component
 
 
-@dataclass(eq=False, repr=False)
+@component
 class Queries:
     _env: parts.Environment
     _members: parts.Members

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
 from typing import Final, NamedTuple
 
 from starling.cluster.spec.option_kinds import AUTO
 from starling.protocol.gossip.autopilot_state import NO_SHAPE, Shape
 from starling.protocol.gossip.health import DEFAULT_PRIORITY
+from starling.protocol.values import mutable
 
 ELECTION_MIN_MS = 2000
 FAST_TAKEOVER_MS = 2000
@@ -59,7 +59,7 @@ def _preferred(port: int, tls_port: int, by_tls: bool) -> int:
 NO_STANDALONE_PORTS: Final = StandalonePorts()
 
 
-@dataclass(slots=True)
+@mutable
 class Settings:
     """The cluster-* directives. On CONFIG SET the node updates them in place and calls
     Core.settings_changed().

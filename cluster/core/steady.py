@@ -11,17 +11,16 @@ to announce that it has work.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
 from starling.cluster.core.effects import Address
 from starling.cluster.core.server_reports import ReplicationStatus
 from starling.cluster.core.state import parts
 from starling.protocol.gossip.messages import Ack, Message, Probe
+from starling.protocol.values import component
 
 FULL_TICK_MS = 1000
 
 
-@dataclass(eq=False, repr=False)
+@component
 class Steady:
     _members: parts.Members
     _voters: parts.Voters

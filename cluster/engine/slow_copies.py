@@ -17,6 +17,7 @@ from typing import Final
 
 from starling.cluster.engine.copy_waits import Wait
 from starling.cluster.engine.wait_reports import DISK, WaitReports
+from starling.protocol.values import mutable
 
 _FACTOR: Final = 4
 QUIET_MS: Final = 5000
@@ -25,7 +26,7 @@ RELAPSE_MS: Final = 10_000
 """A copy that has been well for this long after its quiet period starts with a clean record."""
 
 
-@dataclass(slots=True)
+@mutable
 class _Record:
     debt_ms: float = 0
     judged_ms: int = 0

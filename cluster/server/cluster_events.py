@@ -8,10 +8,10 @@ known ID can therefore see from the first ID in the reply whether it has missed 
 from __future__ import annotations
 
 from collections import deque
-from dataclasses import dataclass
 from typing import Final
 
 from starling.cluster.core.effects import ClusterEvent
+from starling.protocol.values import mutable
 
 EVENTS_KEPT: Final = 1000
 """The number of cluster events that the log keeps. A full log takes about 0.5 MB, plus 2 kB for each event
@@ -20,7 +20,7 @@ about slots.
 MERGE_WINDOW_MS: Final = 10_000
 
 
-@dataclass(slots=True)
+@mutable
 class EventRecord:
     """An entry of the cluster event log: an event, such as a failure or a slot move, with its ID and the
     cluster's epoch.

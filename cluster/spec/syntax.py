@@ -16,7 +16,8 @@ explicitly: LCS has two keys in one specification, and SORT has patterns that le
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
+
+from starling.protocol.values import mutable
 
 _LEXEME = re.compile(r"\s*(?:([\w-]+)=(?=[\[{(A-Z'])|('[^']*'|[\w:.\-/#*@]+)|([\[\]{}()|+]))")
 
@@ -25,7 +26,7 @@ KINDS = frozenset(("string", "integer", "double", "key", "pattern", "unix-time")
 """The types that a command argument can have if it is a single value rather than a group or a keyword."""
 
 
-@dataclass(slots=True)
+@mutable
 class Argument:
     """One argument in a command's syntax.
 

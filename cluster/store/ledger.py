@@ -14,7 +14,6 @@ scan ends.
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass
 from sys import getsizeof
 from typing import Any, Final
 
@@ -27,6 +26,7 @@ from starling.cluster.store.values.storage import LargeStorage, shrink_dict
 from starling.cluster.store.values.stream import Stream
 from starling.protocol.keyslot import key_slot
 from starling.protocol.value_types import DeclaredValue
+from starling.protocol.values import mutable
 
 BATCH_KEYS: Final = 256
 """Reported keys are measured once this many have gathered, so that no request pays for more."""
@@ -38,7 +38,7 @@ _BYTES_HEADER: Final = getsizeof(b"")
 _IS_LONG: Final = (POOLED_BYTES_MAX - _BYTES_HEADER).__lt__
 
 
-@dataclass(slots=True)
+@mutable
 class _Scan:
     """The progress of measuring every node of one stream."""
 

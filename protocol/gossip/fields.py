@@ -365,7 +365,8 @@ class Layout:
         self.kind = kind
         self._required = required
         self._added = added or {}
-        defaults = {each.name: each.default for each in fields(kind)} | (nested_defaults or {})
+        defaults = {each.name: each.default for each in fields(kind)} if added else {}
+        defaults |= nested_defaults or {}
         self._nested = {
             name: (*name.split("."), default) for name, default in (nested_defaults or {}).items()
         }

@@ -12,12 +12,13 @@ ignore. The field precedes the key in a file, and follows the value in a DUMP pa
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import field
 from itertools import chain
 from typing import Final
 
 from starling.protocol.integers import parse_integer
 from starling.protocol.rdb.stream_node import StreamNode
+from starling.protocol.values import mutable
 
 AUX_FIELD: Final = b"stream-producers"
 
@@ -29,7 +30,7 @@ SIZE_MAX: Final = 10_000
 COUNT_MAX: Final = (1 << 63) - 1
 
 
-@dataclass(slots=True)
+@mutable
 class ProducersRecord:
     """The deduplication state of one stream. The defaults are those of a Redis stream that never used it.
 

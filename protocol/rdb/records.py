@@ -10,11 +10,11 @@ Source: https://github.com/sripathikrishnan/redis-rdb-tools/wiki/Redis-RDB-Dump-
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
-from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final, TypeAlias
 
 from starling.protocol.rdb.stream_node import StreamNode
 from starling.protocol.rdb.versions import REDIS_7_0
+from starling.protocol.values import mutable
 
 if TYPE_CHECKING:
     from starling.protocol.value_types import DeclaredValue
@@ -32,7 +32,7 @@ Valkey allows later times. They are loaded as this one.
 PLAIN_BYTES = 1 << 30
 
 
-@dataclass(slots=True)
+@mutable
 class ListRecord:
     """A list value in an RDB file or DUMP payload.
 
@@ -44,7 +44,7 @@ class ListRecord:
     plain_bytes: int = PLAIN_BYTES
 
 
-@dataclass(slots=True)
+@mutable
 class SetRecord:
     """A set. `encoding` is intset, hashtable, or listpack (Redis 7.2 and later; read but never written)."""
 
@@ -52,7 +52,7 @@ class SetRecord:
     encoding: str = "hashtable"
 
 
-@dataclass(slots=True)
+@mutable
 class HashRecord:
     """A hash. `encoding` is listpack, listpackex or hashtable.
 
@@ -64,7 +64,7 @@ class HashRecord:
     expiries: Mapping[bytes, int] | None = None
 
 
-@dataclass(slots=True)
+@mutable
 class SortedSetRecord:
     """A sorted set, as (member, score) pairs in ascending order. `encoding` is listpack or skiplist."""
 
@@ -72,7 +72,7 @@ class SortedSetRecord:
     encoding: str = "skiplist"
 
 
-@dataclass(slots=True)
+@mutable
 class StreamConsumerRecord:
     """A stream consumer, with the time it was last seen (unix milliseconds) and its pending entry ids.
 
@@ -86,7 +86,7 @@ class StreamConsumerRecord:
     active_ms: int | None = None
 
 
-@dataclass(slots=True)
+@mutable
 class StreamGroupRecord:
     """A consumer group. `entries_read` is None if unknown.
 
@@ -101,7 +101,7 @@ class StreamGroupRecord:
     consumers: Collection[StreamConsumerRecord]
 
 
-@dataclass(slots=True)
+@mutable
 class StreamRecord:
     """A stream value in an RDB file or DUMP payload.
 

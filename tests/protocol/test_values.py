@@ -1,12 +1,12 @@
-"""Tests for the `@value` dataclass decorator."""
+"""Tests for the decorators that stand in for `dataclass`."""
 
 from __future__ import annotations
 
-from dataclasses import field, replace
+from dataclasses import asdict, field, replace
 
 import pytest
 
-from starling.protocol.values import value
+from starling.protocol.values import component, mutable, value
 
 
 @value
@@ -55,3 +55,43 @@ def test_methods_generated_late_handle_inheritance_factories_and_own_methods() -
     )
     with pytest.raises(TypeError):
         Base()
+
+
+def test_a_mutable_record_compares_by_its_fields_and_has_no_hash() -> None:
+    @mutable
+    class Counter:
+        name: str
+        seen: list[int] = field(default_factory=list)
+
+    first, second = Counter("a"), Counter("a")
+    assert first == second
+    first.seen.append(1)
+    assert (asdict(first), second.seen) == ({"name": "a", "seen": [1]}, [])
+    with pytest.raises(TypeError):
+        hash(first)
+
+
+def test_a_pattern_can_be_the_first_use_of_a_class() -> None:
+    @value
+    class Pair:
+        left: int
+        right: int = 2
+
+    assert Pair.__match_args__ == ("left", "right")
+    assert Pair(1).right == 2
+
+
+def test_a_component_takes_exactly_its_collaborators() -> None:
+    @component
+    class Part:
+        _first: int
+        second: int
+
+        def __post_init__(self) -> None:
+            self.total = self._first + self.second
+
+    assert Part(1, 2).total == Part(1, second=2).total == 3
+    assert Part(1, 2) != Part(1, 2)
+    for arguments in ((1,), (1, 2, 3)):
+        with pytest.raises((KeyError, ValueError)):
+            Part(*arguments)

@@ -6,7 +6,7 @@ Source: https://valkey.io/commands/client-kill/
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from itertools import filterfalse
 from typing import Final
 
@@ -17,6 +17,7 @@ from starling.cluster.session.session import Kind, Session
 from starling.cluster.spec.errors import SYNTAX, CommandError, c_string
 from starling.cluster.store.values.integers import parse_integer
 from starling.cluster.store.values.string import INT64_MAX
+from starling.protocol.values import mutable
 
 Predicate = Callable[[Session], bool]
 
@@ -46,7 +47,7 @@ _SPECIFIC: Final = frozenset((b"ADDR", b"IP", b"USER", b"FLAGS"))
 """Without one of these filters or an ID, CLIENT KILL spares slot migrations, which could not reconnect."""
 
 
-@dataclass(slots=True)
+@mutable
 class ClientFilter:
     """Parsed filters. A client must satisfy all `predicates` and, unless `ids` is empty, have one of those
     IDs.

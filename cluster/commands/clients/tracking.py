@@ -5,7 +5,7 @@ Source: https://redis.io/docs/latest/commands/client-tracking/
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import field
 
 from starling.cluster.commands.arguments import integer
 from starling.cluster.commands.clients.management import NON_ADMIN, SETUP
@@ -14,11 +14,12 @@ from starling.cluster.session.session import TrackingMode
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import SYNTAX, CommandError
 from starling.protocol.resp.types import OK, Reply, SetReply
+from starling.protocol.values import mutable
 
 SWITCH_FIRST = "before disabling tracking for this client, and then re-enabling it with a different mode."
 
 
-@dataclass(slots=True)
+@mutable
 class _Options:
     redirect: int = 0
     prefixes: list[bytes] = field(default_factory=list)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Protocol, TypeVar
 
 from starling.cluster.core.autopilot.changes import ChangeForwarder
@@ -26,6 +26,7 @@ from starling.protocol.gossip.autopilot_state import NO_RECORD, Progress, Record
 from starling.protocol.gossip.messages import Vote
 from starling.protocol.gossip.shared_messages import EditRequest, StampRequest
 from starling.protocol.gossip.voter_messages import VoterState
+from starling.protocol.values import component
 
 _FromVoter = TypeVar("_FromVoter", Vote, VoterState)
 
@@ -40,7 +41,7 @@ class DiscoveryStatus(Protocol):
     def warnings(self) -> tuple[str, ...]: ...
 
 
-@dataclass(eq=False, repr=False)
+@component
 class Autopilot:
     """One node's part in a self-managing cluster: member and participant, and at times voter or coordinator.
 

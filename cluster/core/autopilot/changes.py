@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
 from starling.cluster.core.admin_commands import CommandRefused
 from starling.cluster.core.autopilot.reporter import Reporter
 from starling.cluster.core.coordination.timing import REPEAT_MS
@@ -12,6 +10,7 @@ from starling.cluster.core.data.autopilot_io import ChangeAnswered, ChangeConfig
 from starling.cluster.core.state import parts
 from starling.cluster.spec.uncertain import Uncertain
 from starling.protocol.gossip.autopilot_messages import ChangeReply, ChangeRequest
+from starling.protocol.values import component, mutable
 
 TIMEOUT_MS = 5000
 PENDING_MAX = 256
@@ -21,7 +20,7 @@ NOT_MANAGED = (
 _NO_ANSWER = Uncertain.UNCONFIRMED_CHANGE.error(b"No coordinator has confirmed it in time").decode()
 
 
-@dataclass(slots=True)
+@mutable
 class _Pending:
     command: ChangeConfig
     due_ms: int
@@ -29,7 +28,7 @@ class _Pending:
     revision: int
 
 
-@dataclass(eq=False, repr=False)
+@component
 class ChangeForwarder:
     _env: parts.Environment
     _outbox: parts.Outbox

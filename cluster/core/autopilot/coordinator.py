@@ -7,7 +7,7 @@ step there, and needs nothing else from this node.
 from __future__ import annotations
 
 from collections import Counter
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 from starling.cluster.core.autopilot import config_rules
 from starling.cluster.core.autopilot.log import CoordinatorLog
@@ -38,12 +38,13 @@ from starling.protocol.gossip.autopilot_state import (
 )
 from starling.protocol.gossip.shared_messages import EditRequest
 from starling.protocol.gossip.usage import Balancing
+from starling.protocol.values import component
 
 MEMBERS_PER_MS = 10
 """Planning reads every member, so the pause between two runs grows by 1 ms for this many of them."""
 
 
-@dataclass(eq=False, repr=False)
+@component
 class Coordinator:
     """run() must be called at `due_ms`."""
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass
 
 from starling.cluster.core.state import parts
 from starling.protocol.gossip import autopilot_messages as bus
@@ -11,9 +10,10 @@ from starling.protocol.gossip.autopilot_state import Record
 from starling.protocol.gossip.messages import COUNTER_MAX, EPOCH_STEP_MAX, Vote
 from starling.protocol.gossip.shared_messages import Chunk
 from starling.protocol.gossip.voter_messages import VoterState
+from starling.protocol.values import component
 
 
-@dataclass(eq=False, repr=False)
+@component
 class CounterLimit:
     """As with epochs, counters above COUNTER_MAX are accepted only in limited steps."""
 

@@ -8,14 +8,13 @@ affect who owns a slot.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
 from starling.cluster.core.autopilot.reporter import Reporter
 from starling.cluster.core.coordination.timing import COORDINATOR_LEASE_MS, POLL_MS, REPEAT_MS
 from starling.cluster.core.coordination.voters import Messenger, Witnesses
 from starling.cluster.core.state import parts
 from starling.protocol.gossip.autopilot_messages import TermReply, TermRequest, Witness
 from starling.protocol.gossip.autopilot_state import Record
+from starling.protocol.values import component
 
 RANK_DELAY_MS = 300
 """Primaries start their campaigns this far apart, in the order of their ids, so that they seldom compete."""
@@ -23,7 +22,7 @@ RANK_MAX = 10
 CAMPAIGN_MS = 1000
 
 
-@dataclass(eq=False, repr=False)
+@component
 class CoordinatorElection:
     """Both the candidate's and the voter's side."""
 

@@ -4,20 +4,20 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from dataclasses import dataclass
 
 from starling.cluster.core.autopilot import config_rules
 from starling.cluster.core.autopilot.steps import describe
 from starling.cluster.core.effects import ClusterEvent, EventKind
 from starling.cluster.core.state import parts
 from starling.protocol.gossip.autopilot_state import Activity, ClusterConfig, Progress, Step, StepKind
+from starling.protocol.values import component
 
 WAIT_LOGGED_MS = 2000
 """A shorter wait, such as for a small full sync, is not logged."""
 _NUMBERS = re.compile(r"(?<= )\d+(?=[ %])")
 
 
-@dataclass(eq=False, repr=False)
+@component
 class CoordinatorLog:
     """`done` and `failed` count the steps that this node has closed as the coordinator, by kind."""
 

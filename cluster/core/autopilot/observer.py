@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 from starling.cluster.core.autopilot.snapshot import Failure, Liveness, Member, Policy, Snapshot
 from starling.cluster.core.coordination.polling import Polling
@@ -11,13 +11,14 @@ from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import parts
 from starling.protocol.gossip.autopilot_state import Shape, Step
 from starling.protocol.gossip.health import NodeHealth
+from starling.protocol.values import component
 
 BACKOFF_MS = 1000
 """How long no step is planned for a node whose step has failed. It doubles with each further failure."""
 BACKOFF_MAX_MS = 60_000
 
 
-@dataclass(eq=False, repr=False)
+@component
 class Observer:
     """Each coordinator term gets a new instance. A member's report counts as current if the member had seen
     the record numbered `current_from`, or a later one.

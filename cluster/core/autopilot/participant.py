@@ -7,8 +7,6 @@ would.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
 from starling.cluster.core.admin_commands import CommandRefused
 from starling.cluster.core.coordination.timing import COORDINATOR_LEASE_MS
 from starling.cluster.core.data.autopilot_io import CancelMove, DeleteData, MoveEnded, MoveSlots, NodeStatus
@@ -21,11 +19,12 @@ from starling.cluster.core.peers import Peer, make_node_id
 from starling.cluster.core.state import parts
 from starling.protocol.gossip.autopilot_messages import Outcome, Poll, Request, StepCommand, StepResult
 from starling.protocol.gossip.autopilot_state import Step, StepKind
+from starling.protocol.values import component
 
 CANCELLED = "it was cancelled"
 
 
-@dataclass(eq=False, repr=False)
+@component
 class Participant:
     """Runs or approves one step at a time. `result` says how far it has come."""
 

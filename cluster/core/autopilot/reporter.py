@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
 
 from starling.cluster.core.autopilot.participant import Participant
 from starling.cluster.core.coordination.timing import COORDINATOR_LEASE_MS
@@ -12,9 +11,10 @@ from starling.cluster.core.shared.member import SharedMember
 from starling.cluster.core.state import parts
 from starling.protocol.gossip.autopilot_messages import Condition, Poll, Report
 from starling.protocol.gossip.autopilot_state import ClusterConfig
+from starling.protocol.values import component
 
 
-@dataclass(eq=False, repr=False)
+@component
 class Reporter:
     """`poll` is the latest poll of the current term. `drop_removed` takes removed members out of the view."""
 

@@ -8,8 +8,6 @@ closed one lease after the last command, or two after a change of coordinator.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
 from starling.cluster.core.autopilot.observer import Observer
 from starling.cluster.core.autopilot.participant import CANCELLED
 from starling.cluster.core.coordination.polling import Polling
@@ -18,6 +16,7 @@ from starling.cluster.core.coordination.voters import Messenger
 from starling.cluster.core.state import parts
 from starling.protocol.gossip.autopilot_messages import Outcome, Request, StepCommand, StepResult
 from starling.protocol.gossip.autopilot_state import Step, StepKind
+from starling.protocol.values import component
 
 START_TIMEOUT_MS = 15_000
 """A step is cancelled if it has not started after this long."""
@@ -43,7 +42,7 @@ def describe(members: parts.Members, step: Step) -> str:
     return f"{text} ({step.reason})" if step.reason else text
 
 
-@dataclass(eq=False, repr=False)
+@component
 class OpenStep:
     """Drives one agreed step. `cancel_reason` is set once the step should be cancelled.
 

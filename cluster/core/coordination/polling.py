@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 from starling.cluster.core.coordination.timing import COORDINATOR_LEASE_MS, POLL_MS, REPEAT_MS
 from starling.cluster.core.coordination.voters import Messenger, Witnesses
 from starling.cluster.core.state import parts
 from starling.protocol.gossip.autopilot_messages import Poll, Report, SharedStatus
 from starling.protocol.gossip.autopilot_state import NO_RECORD, NO_STAMP, Progress, Record, Stamp
+from starling.protocol.values import component, mutable
 
 BATCH = 64
 BATCH_PERIOD_MS = 20
@@ -17,7 +18,7 @@ BATCH_PERIOD_MS = 20
 """
 
 
-@dataclass(slots=True)
+@mutable
 class _Contact:
     sent_ms: int | None = None
     sent_version: int = -1
@@ -26,7 +27,7 @@ class _Contact:
     expected_until_ms: int = 0
 
 
-@dataclass(eq=False, repr=False)
+@component
 class Polling:
     """Polls the members during one coordinator term. `record` is the latest proposal, and `agreed` the latest
     one that a majority of the voters has stored in this term. There is at most one proposal beyond `agreed`.

@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Mapping
-from dataclasses import dataclass
 
 from starling.cluster.core.data.view_hash import digest
 from starling.cluster.core.failover.write_acks.sync_records import SyncRecords
 from starling.cluster.core.state import parts
 from starling.protocol.gossip.autopilot_messages import AutopilotMessage, Witness
+from starling.protocol.values import component
 
 
-@dataclass(eq=False, repr=False)
+@component
 class Witnesses:
     """The voters are the primaries that own slots, as in a failover. That set changes in two ways:
 
@@ -54,7 +54,7 @@ class Witnesses:
         return bool(self._members.me.owned) and self._voters.is_majority(voted_out)
 
 
-@dataclass(eq=False, repr=False)
+@component
 class Messenger:
     """Sends messages to members by id. The coordinator is a member too, and its messages to itself wait in
     `local`.

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import base64
-from dataclasses import dataclass
 from typing import Final
 
 from starling.protocol.gossip.autopilot_state import (
@@ -18,9 +17,10 @@ from starling.protocol.gossip.autopilot_state import (
     StepKind,
 )
 from starling.protocol.gossip.fields import FLAG, VERSION, Layout, MalformedFrame
+from starling.protocol.values import mutable
 
 
-@dataclass(slots=True)
+@mutable
 class SavedAutopilot:
     """What a node must remember across restarts.
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from starling.protocol.values import mutable
 
 LONG_MS = 10_000
 """This node reports its view of the cluster as out of sync once the view has differed from other nodes' views
@@ -10,7 +10,7 @@ for this long. Gossip normally converges much sooner.
 """
 
 
-@dataclass(slots=True)
+@mutable
 class GossipStats:
     """Counters of this node's gossip and Pub/Sub traffic.
 

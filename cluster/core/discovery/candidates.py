@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 from starling.cluster.core.autopilot.planning.layout import first_layout
 from starling.cluster.core.autopilot.snapshot import Member
@@ -14,6 +14,7 @@ from starling.cluster.core.membership.standing import difference
 from starling.cluster.core.peers import make_node_id
 from starling.cluster.core.state import parts
 from starling.protocol.gossip.discovery import FOUNDING_NODES_MAX, FirstLayout, Hello, HelloAck, Phase
+from starling.protocol.values import component, mutable
 
 PRESENT_MS = 3000
 """A blank node counts as present for this long after its last Hello."""
@@ -28,14 +29,14 @@ _NOT_BLANK = {
 }
 
 
-@dataclass(slots=True)
+@mutable
 class _Candidate:
     hello: Hello
     host: str
     heard_ms: int
 
 
-@dataclass(eq=False, repr=False)
+@component
 class Candidates:
     """The blank nodes that could found a cluster with this one. Only a seed hears from any."""
 

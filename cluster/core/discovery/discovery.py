@@ -8,7 +8,6 @@ after all of them have changed their addresses.
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
 from itertools import islice
 
 from starling.cluster.core.discovery.candidates import Candidates
@@ -41,6 +40,7 @@ from starling.protocol.gossip.discovery import (
     Removed,
 )
 from starling.protocol.gossip.messages import Message, Probe
+from starling.protocol.values import component
 
 ROUND_MS = 500
 MEMBER_ROUND_MS = 2000
@@ -51,7 +51,7 @@ _SEEDS_DIFFER = "waits for all seeds to have the same password"
 _MESSAGES = frozenset((Hello, HelloAck, FirstLayout, MeetRefused, Removed))
 
 
-@dataclass(eq=False, repr=False)
+@component
 class Discovery:
     """Gets this node into a cluster. `start_over` drops the members and slots and takes a new node id."""
 

@@ -6,7 +6,7 @@ docs/internals/discovery.md has the rules, and the argument that they never foun
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 from starling.cluster.core.discovery.layout import view_of
 from starling.cluster.core.discovery.seeds import FRESH_ROUNDS, Seeds
@@ -18,13 +18,14 @@ from starling.cluster.core.state import parts
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.discovery import FirstLayout, Hello, HelloAck, Phase, Standing
 from starling.protocol.gossip.messages import VoterList
+from starling.protocol.values import component
 
 SILENCE_MIN_MS = 5000
 """The founder voids its attempt if a node is silent for the node timeout, but at least this long."""
 RESEND_MS = 1500
 
 
-@dataclass(eq=False, repr=False)
+@component
 class Founding:
     """This node's part in a founding attempt. `void` makes the node blank, with a new node id."""
 

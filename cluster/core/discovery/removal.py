@@ -16,7 +16,6 @@ its keys.
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
 
 from starling.cluster.core.effects import Address, ClusterEvent, SetDataAside
 from starling.cluster.core.membership.standing import reply
@@ -25,11 +24,12 @@ from starling.cluster.core.state import parts
 from starling.protocol.gossip.discovery import Hello, Removed
 from starling.protocol.gossip.identity import IdCheck
 from starling.protocol.gossip.messages import Meet, Message, Probe
+from starling.protocol.values import component
 
 RETRY_MS = 5000
 
 
-@dataclass(eq=False, repr=False)
+@component
 class Removal:
     """Both sides of the removal notice. `start_over` drops the members and slots and takes a new node id."""
 

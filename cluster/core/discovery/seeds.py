@@ -8,7 +8,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
-from dataclasses import dataclass, field
+from dataclasses import field
 
 from starling.cluster.core.data.view_hash import digest
 from starling.cluster.core.effects import Address, ResolveSeed
@@ -16,6 +16,7 @@ from starling.cluster.core.membership.standing import standing_of
 from starling.cluster.core.state import parts
 from starling.cluster.spec.seeds import SeedName, ip_address_of, parse_seeds
 from starling.protocol.gossip.discovery import HelloAck, Standing
+from starling.protocol.values import component, mutable
 
 ADDRESSES_MAX = 4
 """A name with more addresses is a service in front of many nodes, and serves only for joining."""
@@ -25,7 +26,7 @@ RESOLVE_PERIOD_MS = 1000
 RESOLVE_TIMEOUT_MS = 30_000
 
 
-@dataclass(slots=True)
+@mutable
 class _Seed:
     """One seed name. `families` holds its IPv4 addresses and then its IPv6 addresses, if it has any.
 
@@ -43,7 +44,7 @@ class _Seed:
         return any(len(hosts) > ADDRESSES_MAX for hosts in self.families)
 
 
-@dataclass(eq=False, repr=False)
+@component
 class Seeds:
     """The seed names, and the nodes that answer at them.
 

@@ -26,7 +26,6 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Callable, Iterable, Iterator
-from dataclasses import dataclass
 
 from starling.cluster.core.data.statistics import GossipStats
 from starling.cluster.core.data.view_hash import is_count, part_bounds, parts_for
@@ -49,6 +48,7 @@ from starling.protocol.gossip.messages import (
     ViewRequest,
     fact_key,
 )
+from starling.protocol.values import component
 
 PULL_PERIOD_MS = 300
 RESHARD_PULL_PERIOD_MS = 3000
@@ -73,7 +73,7 @@ MEMBERS_PER_PART = 8
 ANSWER_BYTES_MAX = 512 << 10
 
 
-@dataclass(eq=False, repr=False)
+@component
 class AntiEntropy:
     """Reconciles this node's view of the cluster with another node's, as the initiator or the responder.
 

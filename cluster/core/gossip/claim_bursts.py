@@ -17,12 +17,11 @@ that it joins. The target records each slot before it replies, while other shard
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
 from starling.cluster.core.gossip.dissemination import BITMAP_MEMBERS, PERIOD_MS, Gossip
 from starling.cluster.core.state import parts
 from starling.protocol.gossip.messages import ClaimFact
 from starling.protocol.gossip.slotset import without
+from starling.protocol.values import component, mutable
 
 BUSY_CLAIMS = 4
 """How many changes of slots in a row are gossiped at once."""
@@ -32,7 +31,7 @@ HOLD_MS = 1000
 """The time between a source's rumors. It drops only slots that the target has won, so no owner changes."""
 
 
-@dataclass(slots=True)
+@mutable
 class _Burst:
     changes: int = 0
     ends_ms: int = 0
@@ -45,7 +44,7 @@ class _Burst:
         return self.changes > BUSY_CLAIMS and now_ms < self.ends_ms
 
 
-@dataclass(eq=False, repr=False)
+@component
 class ClaimBursts:
     _env: parts.Environment
     _outbox: parts.Outbox

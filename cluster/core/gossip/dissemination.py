@@ -44,7 +44,7 @@ import math
 import zlib
 from bisect import bisect_left
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass, field
+from dataclasses import field
 
 from starling.cluster.core.data.rumor_trace import RumorTrace
 from starling.cluster.core.data.statistics import GossipStats
@@ -68,6 +68,7 @@ from starling.protocol.gossip.messages import (
     UnknownFact,
     fact_key,
 )
+from starling.protocol.values import component, mutable
 
 PERIOD_MS = 100
 PERIODS_MIN = 10
@@ -80,7 +81,7 @@ BITMAP_MEMBERS = 64
 ALL = (1 << 64) - 1
 
 
-@dataclass(slots=True)
+@mutable
 class Spreading:
     """One cluster update (`fact`) that this node is gossiping, and who has it or still needs it.
 
@@ -122,7 +123,7 @@ class Spreading:
         return Names(tuple(node_id for node_id in duty.ids if node_id not in self.has))
 
 
-@dataclass(slots=True)
+@mutable
 class _Batch:
     """The gossip updates sent to one node in one datagram, each with the members that the node must forward
     it to. The batch is kept for resending until it is acked.
@@ -135,7 +136,7 @@ class _Batch:
     sends: int = 1
 
 
-@dataclass(eq=False, repr=False)
+@component
 class Gossip:
     """Sends, forwards and acks rumors: gossip messages about a node's address, slots or failure.
 

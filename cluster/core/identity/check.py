@@ -16,7 +16,6 @@ in turn. Either way, a process that has been out treats its data as old (old_cop
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
 
 from starling.cluster.core.effects import Address
 from starling.cluster.core.identity.old_copy import OldCopy
@@ -28,6 +27,7 @@ from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import parts
 from starling.protocol.gossip.identity import Finding, IdCheck, IdInUse, IdStatus
 from starling.protocol.gossip.messages import COUNTER_MAX, MemberFact, is_credible
+from starling.protocol.values import component
 
 ROUND_MS = 250
 RECHECK_MS = 2000
@@ -44,7 +44,7 @@ WITNESSES = 3
 ANSWERS_MAX = ASKED_MAX = 128
 
 
-@dataclass(eq=False, repr=False)
+@component
 class IdentityCheck:
     """Runs the check for this process. The callback `start_over` gives the node a new id. `joined` is called
     when it may join, with True if its files are an old copy.

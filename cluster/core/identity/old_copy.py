@@ -14,7 +14,6 @@ epochs, because it has forgotten its votes.
 from __future__ import annotations
 
 from collections.abc import Collection
-from dataclasses import dataclass
 
 from starling.cluster.core.effects import DataDoubted
 from starling.cluster.core.failover.voter_lists.voter_changes import VoterChanges
@@ -28,9 +27,10 @@ from starling.protocol.gossip.identity import IdStatus
 from starling.protocol.gossip.messages import ClaimFact, SyncRecord
 from starling.protocol.gossip.slotset import without
 from starling.protocol.position import DataReport, Position
+from starling.protocol.values import component
 
 
-@dataclass(eq=False, repr=False)
+@component
 class OldCopy:
     _outbox: parts.Outbox
     _members: parts.Members

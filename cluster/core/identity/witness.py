@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 from starling.cluster.core.effects import Address
 from starling.cluster.core.failover.write_acks.sync_records import SyncRecords
@@ -10,11 +10,12 @@ from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import parts
 from starling.protocol.gossip.identity import Finding, IdCheck, IdInUse, IdStatus
 from starling.protocol.gossip.messages import MemberFact
+from starling.protocol.values import component
 
 CHECKS_KEPT = 256
 
 
-@dataclass(eq=False, repr=False)
+@component
 class Witness:
     """Finds out which process answers at a member's address, and reports what is known of that member."""
 

@@ -29,7 +29,6 @@ from __future__ import annotations
 
 import ipaddress
 from collections.abc import Iterable
-from dataclasses import dataclass
 
 from starling.cluster.core.effects import Address, ClusterEvent, Resolve
 from starling.cluster.core.membership.probe import Prober
@@ -37,9 +36,10 @@ from starling.cluster.core.myself.announce import Announcer
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import parts
 from starling.protocol.gossip.messages import AddressHint, Rumor, Rumors
+from starling.protocol.values import component
 
 
-@dataclass(eq=False, repr=False)
+@component
 class Addresses:
     """Tracks the addresses at which members were observed, and updates this node's own address."""
 

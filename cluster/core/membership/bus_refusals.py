@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Final
 
 from starling.cluster.core.state import parts
+from starling.protocol.values import component
 
 REFUSAL_MS: Final = 3000
 """A refusal stands for this long unless it is repeated."""
 
 
-@dataclass(eq=False, repr=False)
+@component
 class BusRefusals:
     _env: parts.Environment
 

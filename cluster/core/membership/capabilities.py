@@ -18,7 +18,7 @@ this is saved, because the whole cluster may be stopped and upgraded.
 from __future__ import annotations
 
 import heapq
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 from starling.cluster.core.effects import Address
 from starling.cluster.core.peers import Peer
@@ -27,6 +27,7 @@ from starling.cluster.core.state import parts
 from starling.cluster.spec.version import UNSUPPORTED_RELEASE
 from starling.protocol.gossip.capabilities import is_too_old
 from starling.protocol.gossip.messages import RumorAcks, Rumors
+from starling.protocol.values import component, mutable
 
 BATCH = 32
 BATCH_PERIOD_MS = 50
@@ -52,7 +53,7 @@ asks for the sender's features again, because it may have been upgraded.
 LOG_PERIOD_MS = 60_000
 
 
-@dataclass(slots=True)
+@mutable
 class _Query:
     """An unanswered query about a member's supported features. `due_ms` is the time of the next attempt, or
     None once the attempts are used up. `seen_at` is a further address to ask.
@@ -64,7 +65,7 @@ class _Query:
     seen_at: Address | None = None
 
 
-@dataclass(eq=False, repr=False)
+@component
 class CapabilityExchange:
     """Asks other members which optional cluster bus features they support, and answers their queries."""
 

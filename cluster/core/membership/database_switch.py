@@ -6,14 +6,13 @@ saved, and nodes learn of it from each other, so a member that restarts or is do
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import parts
 from starling.protocol.gossip.capabilities import DATABASES_IN_EFFECT, ONE_DATABASE, RELEASE_2_0
+from starling.protocol.values import component
 
 
-@dataclass(eq=False, repr=False)
+@component
 class DatabaseSwitch:
     _env: parts.Environment
     _outbox: parts.Outbox

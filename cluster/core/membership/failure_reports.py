@@ -13,14 +13,14 @@ with the next *round* number, which replaces the previous one on every node that
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass
 
 from starling.protocol.gossip.messages import FailureReport, FailureReportGroup
+from starling.protocol.values import mutable
 
 ROUND_MAX = 0xFFFFFFFF
 
 
-@dataclass(slots=True)
+@mutable
 class _ReportSet:
     """A bitmap of the primaries that report one member as PFAIL. The reports expire together, counted from
     `opened_ms`, and the set that replaces them has the next `round` number.

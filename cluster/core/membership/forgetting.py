@@ -11,16 +11,16 @@ they cancel its removal, as the ban ends in Redis. The wait lets a member that w
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass
 
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import parts
 from starling.protocol.gossip.messages import Tombstone
+from starling.protocol.values import component
 
 OBJECTION_MS = 60_000
 
 
-@dataclass(eq=False, repr=False)
+@component
 class Forgetting:
     _env: parts.Environment
     _outbox: parts.Outbox

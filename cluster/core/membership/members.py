@@ -18,7 +18,6 @@ from __future__ import annotations
 
 import ipaddress
 from collections.abc import Callable
-from dataclasses import dataclass
 
 from starling.cluster.core.admin_commands import CommandRefused, Reset
 from starling.cluster.core.admin_commands import Meet as MeetCommand
@@ -35,7 +34,7 @@ from starling.cluster.core.slots.ownership import Slots
 from starling.cluster.core.state import parts
 from starling.protocol.gossip.discovery import MeetRefused
 from starling.protocol.gossip.messages import ClaimFact, Meet, MemberFact, Message, Welcome, is_credible
-from starling.protocol.values import value
+from starling.protocol.values import component, mutable, value
 
 HANDSHAKE_MIN_MS = 1000
 MEET_PERIOD_MS = 200
@@ -48,7 +47,7 @@ APPLICANTS_MAX = 4096
 WARNING_PERIOD_MS = 10_000
 
 
-@dataclass(slots=True)
+@mutable
 class _Handshake:
     """A CLUSTER MEET handshake that has timed out, or that the other node has answered but not yet confirmed.
 
@@ -74,7 +73,7 @@ class MembershipListener:
     """Called with the id of a member that CLUSTER FORGET or RESET has removed."""
 
 
-@dataclass(eq=False, repr=False)
+@component
 class Membership:
     """Runs handshakes, and adds, updates and removes members."""
 

@@ -32,7 +32,7 @@ from __future__ import annotations
 import heapq
 import math
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass, field
+from dataclasses import field
 from functools import lru_cache
 
 from starling.cluster.core.effects import Address
@@ -42,7 +42,7 @@ from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import parts
 from starling.protocol.gossip.health import DEFAULT_PRIORITY
 from starling.protocol.gossip.messages import Ack, IndirectAck, Probe, ProbeRequest
-from starling.protocol.values import value
+from starling.protocol.values import component, mutable, value
 
 SMALL_CLUSTER = 64
 PERIOD_MAX_MS = 1000
@@ -78,7 +78,7 @@ thousands stays below it.
 """
 
 
-@dataclass(slots=True)
+@mutable
 class _PendingProbe:
     """The state of probing a member that has not acked yet.
 
@@ -121,7 +121,7 @@ class ProbeListener:
     """Called when a periodic probe goes to a member that is PFAIL or FAIL."""
 
 
-@dataclass(eq=False, repr=False)
+@component
 class Prober:
     """Sends and answers direct and indirect probes, and reports the outcomes to a ProbeListener."""
 

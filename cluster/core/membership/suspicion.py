@@ -22,7 +22,6 @@ same list. This is slower, but does not wait for the lists to converge.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
 from itertools import islice
 
 from starling.cluster.core.data.view_hash import digest
@@ -41,6 +40,7 @@ from starling.protocol.gossip.messages import (
     Rumors,
     SuspectFact,
 )
+from starling.protocol.values import component
 
 REPORT_PERIOD_MS = 50
 GATHER_MS = 20
@@ -59,7 +59,7 @@ large cluster has thousands.
 """
 
 
-@dataclass(eq=False, repr=False)
+@component
 class Suspicion:
     """Maintains the PFAIL and FAIL flags of all members, and exchanges failure reports."""
 

@@ -11,16 +11,15 @@ ends when one of the periodic UDP retries is answered.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import parts
+from starling.protocol.values import component
 
 LOST_MAX = 3
 TRY_PERIOD_MS = 30_000
 
 
-@dataclass(eq=False, repr=False)
+@component
 class TcpFallback:
     """Tracks the members that answer probes only over TCP (`Outbox.by_link`), and retries UDP for them."""
 

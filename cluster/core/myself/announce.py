@@ -4,18 +4,17 @@ which versions the announcement as in SWIM.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
 from starling.cluster.core.data.slot_transitions import TemporaryStates
 from starling.cluster.core.gossip.claim_bursts import ClaimBursts
 from starling.cluster.core.gossip.dissemination import Gossip
 from starling.cluster.core.state import parts
 from starling.protocol.gossip.slotset import without
+from starling.protocol.values import component
 
 INCARNATIONS_AHEAD = 1000
 
 
-@dataclass(eq=False, repr=False)
+@component
 class Announcer:
     """Gossips this node's address, role and slots. It is the only code that raises our SWIM incarnation
     number.

@@ -9,16 +9,15 @@ become distinct once nodes stop taking them without agreement.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
 from starling.cluster.core.admin_commands import CommandRefused
 from starling.cluster.core.myself.announce import Announcer
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import parts
 from starling.protocol.gossip.messages import COUNTER_MAX
+from starling.protocol.values import component
 
 
-@dataclass(eq=False, repr=False)
+@component
 class ConfigEpoch:
     _env: parts.Environment
     _outbox: parts.Outbox

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
 
 from starling.cluster.core.admin_commands import CommandRefused, Replicate
 from starling.cluster.core.effects import DataOrphaned, RoleChanged, ServingChanged
@@ -12,9 +11,10 @@ from starling.cluster.core.peers import Peer, make_node_id
 from starling.cluster.core.state import parts
 from starling.cluster.core.state.member_list import SharedView
 from starling.protocol.gossip import slotset
+from starling.protocol.values import component
 
 
-@dataclass(eq=False, repr=False)
+@component
 class Roles:
     """Makes this node a primary or a replica, and announces the change. The `abandon_failover` callback ends
     any election or manual failover that is in progress.

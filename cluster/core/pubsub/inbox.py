@@ -7,7 +7,7 @@ be (`Published.floor`), or a timeout passes.
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import NamedTuple
 
 from starling.cluster.core.data.statistics import GossipStats
@@ -16,6 +16,7 @@ from starling.cluster.core.pubsub.losses import Losses
 from starling.cluster.core.pubsub.outbox import WINDOW_BYTES, memory_bytes
 from starling.cluster.core.state import parts
 from starling.protocol.gossip.messages import Publication, Published, ShardBatch
+from starling.protocol.values import component, mutable
 
 GAP_MS = 3_000
 """How long to wait for a missing Pub/Sub message before skipping it.
@@ -46,7 +47,7 @@ class _Item(NamedTuple):
     after: tuple[str, int]
 
 
-@dataclass(slots=True)
+@mutable
 class _Stream:
     """Reorders one node's PUBLISH or SPUBLISH messages. `fragments` holds a partly received message."""
 
@@ -62,7 +63,7 @@ class _Stream:
     wait_ends_ms: int = 0
 
 
-@dataclass(eq=False, repr=False)
+@component
 class Inbox:
     _env: parts.Environment
     _outbox: parts.Outbox

@@ -6,18 +6,18 @@ same, because it may stay cut off from the receiver or stop before that returns.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from itertools import islice
 
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import parts
 from starling.protocol.gossip.messages import PublishLoss, PublishLossAck
+from starling.protocol.values import component
 
 REPORT_PERIOD_MS = 500
 WITNESSES = 2
 
 
-@dataclass(eq=False, repr=False)
+@component
 class Losses:
     _env: parts.Environment
     _outbox: parts.Outbox

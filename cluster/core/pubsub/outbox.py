@@ -9,9 +9,9 @@ retransmitted until it is acknowledged.
 from __future__ import annotations
 
 from collections import deque
-from dataclasses import dataclass
 
 from starling.protocol.gossip.messages import Publication, PublishAck, Published
+from starling.protocol.values import mutable
 
 WINDOW_BYTES = 4 << 20
 FRAME_OVERHEAD_BYTES = 512
@@ -34,7 +34,7 @@ def _allocated(text: bytes) -> int:
     return (len(text) + 48) & -16 if len(text) > 1 else 0
 
 
-@dataclass(slots=True)
+@mutable
 class Frame:
     message: Published
     size: int

@@ -18,7 +18,7 @@ A forwarder that dies loses what it had acknowledged but not forwarded. The rece
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from operator import itemgetter
 
 from starling.cluster.core.admin_commands import Publish
@@ -32,6 +32,7 @@ from starling.cluster.core.pubsub.outbox import WINDOW_BYTES, Frame, PublishOutb
 from starling.cluster.core.state import parts
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip.codec import FRAME_BYTES_MAX, PUBLICATIONS_MAX
+from starling.protocol.values import component, mutable
 
 DIRECT_NODES_MAX = 10
 """In a cluster of up to this many nodes, PUBLISH is sent directly to every node instead of being forwarded.
@@ -56,7 +57,7 @@ MESSAGE_BYTES_MAX = FRAME_BYTES_MAX - FRAME_BYTES
 FRAGMENT_BYTES = 1 << 20
 
 
-@dataclass(slots=True)
+@mutable
 class _Receiver:
     """The Pub/Sub messages that are queued for one member, and a record of those that were dropped.
 
@@ -70,7 +71,7 @@ class _Receiver:
     last_dropped: tuple[object, ...] = ()
 
 
-@dataclass(eq=False, repr=False)
+@component
 class Publishing:
     """Sends our clients' messages, forwards those of other nodes, and delivers them to our subscribers."""
 

@@ -7,7 +7,6 @@ that version or a later one.
 from __future__ import annotations
 
 from collections import defaultdict
-from dataclasses import dataclass
 from typing import Final
 
 from starling.cluster.core.coordination.timing import REPEAT_MS
@@ -19,6 +18,7 @@ from starling.cluster.core.shared.transfer import Transfer
 from starling.cluster.core.state import parts
 from starling.protocol.gossip.autopilot_state import NO_STAMP, Stamp
 from starling.protocol.gossip.shared_messages import StampReply, StampRequest
+from starling.protocol.values import component
 
 FIRST_REPEAT_MS: Final = 10
 """The first repeat comes soon, because a node that has just started or joined needs only a moment to learn of
@@ -29,7 +29,7 @@ BATCH: Final = 64
 """How many voters are asked at once, so that their replies fit into the UDP buffer."""
 
 
-@dataclass(eq=False, repr=False)
+@component
 class CatchUp:
     """While `is_current` is False, the server must not serve clients."""
 

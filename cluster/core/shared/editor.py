@@ -8,7 +8,7 @@ copy of the draft had died with the coordinator.
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Final
 
 from starling.cluster.core.coordination.polling import Polling
@@ -35,6 +35,7 @@ from starling.protocol.gossip.shared_messages import (
     EditRequest,
     Unconfirmed,
 )
+from starling.protocol.values import component, mutable
 
 STAGE_TIMEOUT_MS: Final = 4000
 APPLY_TIMEOUT_MS: Final = 2000
@@ -43,7 +44,7 @@ _SALT_BYTES: Final = 16
 _CONFLICT: Final = "TRYAGAIN Another client has changed the same user, setting or library"
 
 
-@dataclass(slots=True)
+@mutable
 class _Request:
     """A member's pending request. `stamp` identifies the draft or agreed version that contains its edits."""
 
@@ -55,7 +56,7 @@ class _Request:
     agreed_ms: int | None = None
 
 
-@dataclass(eq=False, repr=False)
+@component
 class Editor:
     """Handles the edit requests of one coordinator term. Each term gets a new instance."""
 

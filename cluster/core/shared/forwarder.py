@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Final
 
 from starling.cluster.core.admin_commands import CommandRefused
@@ -17,6 +17,7 @@ from starling.cluster.core.state import parts
 from starling.cluster.spec.uncertain import Uncertain
 from starling.protocol.gossip.fields import MalformedFrame
 from starling.protocol.gossip.shared_messages import EditOutcome, EditReply, EditRequest
+from starling.protocol.values import component, mutable
 
 TIMEOUT_MS: Final = 8000
 """Long enough for the election of another coordinator."""
@@ -26,7 +27,7 @@ _NOT_SENT: Final = "TRYAGAIN No coordinator has confirmed the change in time. No
 _NO_ANSWER: Final = Uncertain.UNCONFIRMED_CHANGE.error(b"No coordinator has confirmed it in time").decode()
 
 
-@dataclass(slots=True)
+@mutable
 class _Pending:
     command_id: int
     edits: bytes = field(repr=False)
@@ -36,7 +37,7 @@ class _Pending:
     reply: EditReply | None = None
 
 
-@dataclass(eq=False, repr=False)
+@component
 class EditForwarder:
     _env: parts.Environment
     _outbox: parts.Outbox

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
 from starling.cluster.core.coordination.voters import Messenger, Witnesses
 from starling.cluster.core.data.shared_content import Content
 from starling.cluster.core.data.shared_io import (
@@ -22,9 +20,10 @@ from starling.cluster.core.shared.unstored import Unstored
 from starling.cluster.core.state import parts
 from starling.protocol.gossip import shared_messages as bus
 from starling.protocol.gossip.autopilot_messages import AutopilotMessage
+from starling.protocol.values import component
 
 
-@dataclass(eq=False, repr=False)
+@component
 class SharedMember:
     _env: parts.Environment
     _outbox: parts.Outbox

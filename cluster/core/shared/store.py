@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import hashlib
 from collections import deque
-from dataclasses import dataclass
 from typing import Final
 
 from starling.cluster.core.data.shared_content import EMPTY, Content
@@ -17,6 +16,7 @@ from starling.cluster.core.state import parts
 from starling.protocol.gossip.autopilot_messages import NOTHING_SHARED, SharedStatus
 from starling.protocol.gossip.autopilot_state import NO_STAMP, Stamp
 from starling.protocol.gossip.fields import BYTES, MalformedFrame, Reader
+from starling.protocol.values import component
 
 SAVE_RETRY_MS: Final = 1000
 SLOW_SAVE_MS: Final = 1000
@@ -24,7 +24,7 @@ _MAGIC: Final = b"STARLING-SHARED1"
 _CHECKSUM_BYTES: Final = 32
 
 
-@dataclass(eq=False, repr=False)
+@component
 class Store:
     """`content` is the agreed version, which is in effect. `staged` is a draft of the next version, which may
     never be agreed, or EMPTY.

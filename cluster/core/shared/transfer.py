@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Final
 
 from starling.cluster.core.coordination.timing import POLL_MS, REPEAT_MS
@@ -16,13 +16,14 @@ from starling.protocol.gossip.autopilot_messages import Poll
 from starling.protocol.gossip.autopilot_state import Stamp
 from starling.protocol.gossip.fields import MalformedFrame
 from starling.protocol.gossip.shared_messages import Chunk, ChunkRequest
+from starling.protocol.values import component, mutable
 
 CHUNK_BYTES: Final = 64 << 10
 """A shorter chunk ends a transfer."""
 _SERVED_MAX: Final = 2
 
 
-@dataclass(slots=True)
+@mutable
 class _Fetch:
     stamp: Stamp
     base: Content
@@ -32,7 +33,7 @@ class _Fetch:
     data: bytearray = field(default_factory=bytearray, repr=False)
 
 
-@dataclass(eq=False, repr=False)
+@component
 class Transfer:
     """Fetches one version at a time. There is no timer: a lost request is repeated when a poll or a caller
     asks for the version again.

@@ -15,7 +15,6 @@ completes late does not undo a later one.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
 from typing import Final
 
 from starling.cluster.core.coordination.timing import POLL_MS
@@ -35,6 +34,7 @@ from starling.cluster.core.state import parts
 from starling.cluster.spec.options import ACCESS_DIRECTIVES, DIRECTIVES
 from starling.protocol.gossip.fields import MalformedFrame, Reader
 from starling.protocol.gossip.shared_messages import UnstoredSettings
+from starling.protocol.values import component
 
 MAY_BE_UNSTORED: Final[frozenset[Key]] = frozenset(
     (Kind.DIRECTIVE, name.encode())
@@ -49,7 +49,7 @@ def serial_key(key: Key) -> Key:
     return Kind.INTERNAL, b"serial %b" % key[1]
 
 
-@dataclass(eq=False, repr=False)
+@component
 class Unstored:
     """`entries` has the unstored values, with their serials as versions."""
 

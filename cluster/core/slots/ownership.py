@@ -14,7 +14,6 @@ a primary even if its last claim says otherwise, because a newer claim is on its
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from functools import reduce
 from itertools import product
 from operator import or_
@@ -44,6 +43,7 @@ from starling.cluster.core.state.outbox import SAVE_DELAY_MS, SLOT_SAVE_DELAY_MS
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.messages import REPLICA_LOADING, ClaimFact, SlotsHandedOver, Update
 from starling.protocol.gossip.slotset import without
+from starling.protocol.values import component
 
 OUTBIDS_MAX = 8
 """How many times this node raises its config epoch to keep a slot that it has just imported, before it lets a
@@ -53,7 +53,7 @@ Without a limit, two nodes that were both told to take a slot would raise their 
 """
 
 
-@dataclass(eq=False, repr=False)
+@component
 class Slots:
     """Merges slot claims, keeps each slot's owner up to date, and runs ADDSLOTS and DELSLOTS."""
 

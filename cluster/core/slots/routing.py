@@ -6,12 +6,11 @@ resharding)
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
 from starling.cluster.core import client_addresses
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import parts
 from starling.cluster.spec.client_origin import ClientOrigin
+from starling.protocol.values import component
 
 DOWN = "CLUSTERDOWN The cluster is down"
 DOWN_FOR_WRITES = "CLUSTERDOWN The cluster is down and only accepts read commands"
@@ -19,7 +18,7 @@ UNBOUND = "CLUSTERDOWN Hash slot not served"
 TRY_AGAIN = "TRYAGAIN Multiple keys request during rehashing of slot"
 
 
-@dataclass(eq=False, repr=False)
+@component
 class Router:
     _env: parts.Environment
     _members: parts.Members

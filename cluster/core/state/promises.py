@@ -6,8 +6,6 @@ cluster-node-timeout is lowered afterwards, by CONFIG SET or across a restart.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.settings import replica_lease_ms
 from starling.cluster.core.state.environment import Environment
@@ -16,9 +14,10 @@ from starling.cluster.core.state.outbox import Outbox
 from starling.cluster.core.state.voters import Voters
 from starling.cluster.core.state.votes import Votes
 from starling.protocol.gossip.messages import COUNTER_MAX
+from starling.protocol.values import component
 
 
-@dataclass(eq=False, repr=False)
+@component
 class Promises:
     """Remembers until when each primary may serve reads on the strength of this node's probe acks."""
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Generator, Iterator
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 from starling.cluster.core.admin_commands import CommandRefused
 from starling.cluster.core.core import Core
@@ -21,12 +21,13 @@ from starling.protocol.error_texts import is_out_of_memory
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.autopilot_state import Step
 from starling.protocol.gossip.usage import CACHE_MOVES, Metric, Move
+from starling.protocol.values import mutable
 
 CANCELED = "The move was canceled"
 _LOGIN_ERRORS = ("NOAUTH", "WRONGPASS", "NOPERM", "AUTH ")
 
 
-@dataclass(slots=True)
+@mutable
 class _Run:
     """A step in progress. Its slots are being chosen until it has a `task` or an `error`."""
 

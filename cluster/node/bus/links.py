@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import field
 from functools import partial
 from typing import TYPE_CHECKING, Protocol
 
@@ -34,6 +34,7 @@ from starling.protocol.gossip.envelope import (
     may_deliver,
 )
 from starling.protocol.gossip.messages import Message
+from starling.protocol.values import mutable
 
 if TYPE_CHECKING:  # Importing `cryptography` takes 20 ms, which a node without a cluster avoids.
     from starling.cluster.node.bus.crypto import DatagramKeys, RecordEncryptor
@@ -44,7 +45,7 @@ _TLS_HANDSHAKE = b"\x16\x03"
 """The first bytes of a TLS ClientHello record (RFC 8446, section 5.1)."""
 
 
-@dataclass(slots=True)
+@mutable
 class BusStats:
     """Bus traffic counters since startup.
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Protocol
 
 from starling.cluster.engine.slow_copies import SlowCopies
@@ -13,6 +12,7 @@ from starling.cluster.node.world import World
 from starling.cluster.server.server import Server
 from starling.protocol.data_state import DataState
 from starling.protocol.gossip.health import NodeHealth
+from starling.protocol.values import component
 
 FSYNC_STALL_MIN_MS = 5000
 """A working disk can take seconds for an fsync, however short the node timeout is. That is allowed unless
@@ -36,7 +36,7 @@ class Driver(Protocol):
     def tick(self) -> None: ...
 
 
-@dataclass(repr=False, eq=False)
+@component
 class HealthCheck:
     """Keeps `Server.health` and `Server.sickness` up to date."""
 

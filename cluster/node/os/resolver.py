@@ -17,9 +17,11 @@ import os
 import socket
 import threading
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import field
 from functools import lru_cache, partial
 from typing import NamedTuple
+
+from starling.protocol.values import mutable
 
 LOOKUPS_MAX = 128
 WAITERS_MAX = 64
@@ -45,7 +47,7 @@ class IpAddress(NamedTuple):
 Addresses = tuple[IpAddress, ...]
 
 
-@dataclass(slots=True)
+@mutable
 class _Lookup:
     began_s: float
     ended: asyncio.Event = field(default_factory=asyncio.Event)

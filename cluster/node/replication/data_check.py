@@ -7,7 +7,7 @@ marker, so all children digest the data of the same offset, however far the repl
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass, field
+from dataclasses import field
 from functools import partial
 
 from starling.cluster.core import client_addresses
@@ -20,11 +20,12 @@ from starling.cluster.store.data_summary import DataSummary
 from starling.protocol.data_check import BUCKETS, DONE, OPTION, RUNNING, WAITING
 from starling.protocol.integers import parse_integer
 from starling.protocol.resp.types import OK, Reply
+from starling.protocol.values import mutable
 
 _TOKEN_BYTES_MAX = 64
 
 
-@dataclass(slots=True)
+@mutable
 class _Job:
     """A summary or, with `buckets`, a listing. It lasts until `session` has read the result or is closed."""
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
 from functools import partial
 from typing import Final
 
@@ -21,11 +20,12 @@ from starling.cluster.server.shared.draft import Draft
 from starling.cluster.spec.errors import CommandError
 from starling.cluster.spec.uncertain import Uncertain
 from starling.protocol.resp.types import Reply
+from starling.protocol.values import mutable
 
 _UNCONFIRMED: Final = Uncertain.UNCONFIRMED_CHANGE.error(b"No majority has confirmed it")
 
 
-@dataclass(slots=True)
+@mutable
 class _Spreading:
     keys: list[Key]
     reply: Reply

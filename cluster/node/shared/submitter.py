@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from dataclasses import dataclass
 from itertools import islice
 from typing import Final
 
@@ -33,6 +32,7 @@ from starling.cluster.session.acl.member import renewed
 from starling.cluster.session.session import Session
 from starling.cluster.spec.errors import CommandError
 from starling.protocol.resp.types import ErrorReply, Reply
+from starling.protocol.values import mutable
 
 _QUEUED_MS_MAX: Final = 10_000
 _BATCH_MAX: Final = 64
@@ -44,7 +44,7 @@ _PROTECTED: Final = (
 )
 
 
-@dataclass(slots=True)
+@mutable
 class Change:
     session: Session | None
     plan: Plan

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import NamedTuple
 
 from starling.cluster.search.aggregation.values import printable
@@ -10,6 +10,7 @@ from starling.cluster.search.query.options import QueryOptions
 from starling.cluster.spec.errors import CommandError
 from starling.cluster.spec.option_kinds import LONG_MAX
 from starling.cluster.spec.search_directives import UNLIMITED
+from starling.protocol.values import mutable
 
 MAX_ARGUMENTS = 4096
 MAX_STAGES = 128
@@ -43,7 +44,7 @@ class Group(NamedTuple):
     reducers: list[Reduce]
 
 
-@dataclass(slots=True)
+@mutable
 class Arrange:
     """SORTBY and LIMIT. `keys` has names, and whether each is descending. A `count` of 0 is the default."""
 
@@ -55,7 +56,7 @@ class Arrange:
         return self.offset + (self.count or _DEFAULT_SORTED_ROWS)
 
 
-@dataclass(slots=True)
+@mutable
 class Request:
     options: QueryOptions
     stages: list[Load | Apply | Group | Arrange] = field(default_factory=list)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass, field
+from dataclasses import field
 from math import isfinite
 from typing import Final
 
@@ -20,6 +20,7 @@ from starling.cluster.search.aggregation.request import (
 from starling.cluster.search.aggregation.values import printable
 from starling.cluster.search.query.conditions import number_of
 from starling.cluster.spec.errors import CommandError
+from starling.protocol.values import mutable
 
 KEY, SCORE = b"__key", b"__score"
 
@@ -35,7 +36,7 @@ _UNSUPPORTED: Final = (b"ADDSCORES", b"EXPLAINSCORE")
 _PARAMETER: Final = re.compile(rb"\$(\w+)")
 
 
-@dataclass(slots=True)
+@mutable
 class Side:
     """One of the two queries. `count` of its best results are fused, and show their score under `name`."""
 
@@ -45,7 +46,7 @@ class Side:
     name: bytes | None = None
 
 
-@dataclass(slots=True)
+@mutable
 class Hybrid:
     request: Request
     text: Side

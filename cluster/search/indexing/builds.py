@@ -7,12 +7,13 @@ one does not wait for a large one, and its progress is known exactly.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Protocol
 
 from starling.cluster.search.indexing.environment import Environment
 from starling.cluster.spec.errors import CommandError
 from starling.protocol.gossip.health import IndexState
+from starling.protocol.values import mutable
 
 SCAN_KEYS = 256
 BLOCKING_NS = 250_000_000
@@ -31,7 +32,7 @@ class Buildable(Protocol):
     def progress(self) -> tuple[int, int]: ...
 
 
-@dataclass(slots=True)
+@mutable
 class Build:
     """The work that an index has left after FT.CREATE, FT.ALTER or a load."""
 

@@ -5,12 +5,12 @@ cluster/node/migration implements the interface.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from enum import StrEnum, auto
 from typing import Protocol
 
 from starling.cluster.session.session import Session
 from starling.protocol.gossip import slotset
+from starling.protocol.values import mutable
 
 
 class TaskState(StrEnum):
@@ -32,7 +32,7 @@ class TaskState(StrEnum):
 _FINAL_STATES = frozenset((TaskState.COMPLETED, TaskState.FAILED, TaskState.CANCELED))
 
 
-@dataclass(slots=True)
+@mutable
 class MigrationTask:
     """One migration, as its source or its target sees it. Both use the same `id`.
 

@@ -3,16 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass
 
 from starling.cluster.core.core import Core
 from starling.cluster.server.sentinel.view import Instance, View, view_of
 from starling.cluster.session.pubsub import PubSub
 from starling.cluster.spec.client_origin import ClientOrigin
 from starling.cluster.spec.options import ServerOptions
+from starling.protocol.values import mutable
 
 
-@dataclass(slots=True)
+@mutable
 class _Audience:
     """The subscribers that get the same addresses, and the view that they were last notified of."""
 

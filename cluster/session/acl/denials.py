@@ -8,8 +8,9 @@ Source: https://redis.io/docs/latest/commands/acl-log/
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Final
+
+from starling.protocol.values import mutable
 
 _MERGE_WINDOW_MS: Final = 60_000
 _MERGE_CANDIDATES: Final = 10
@@ -18,7 +19,7 @@ instead of being added.
 """
 
 
-@dataclass(slots=True)
+@mutable
 class AclLogEntry:
     """One entry of ACL LOG.
 

@@ -81,6 +81,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterable, Iterator
+from dataclasses import fields
 from functools import partialmethod
 from itertools import groupby, takewhile
 
@@ -291,7 +292,7 @@ class Script:
     def do_set(self, option: str, value: str) -> None:
         short = option.removeprefix("cluster-")
         directive, setting = DIRECTIVES.get(f"cluster-{short}"), short.replace("-", "_")
-        if directive is None or setting not in Settings.__slots__:
+        if directive is None or setting not in {each.name for each in fields(Settings)}:
             raise ScriptError(f"no such option: {option}")
         try:
             chosen = directive.parse([value])

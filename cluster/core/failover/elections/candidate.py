@@ -19,7 +19,7 @@ few voters are reachable.
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import field
 from enum import StrEnum, auto
 
 from starling.cluster.core.data.machine import Machine
@@ -47,6 +47,7 @@ from starling.protocol.gossip.messages import (
     VoteRefused,
     VoteRequest,
 )
+from starling.protocol.values import component, mutable
 
 ANNOUNCE_MS = 1000
 """How long a winner assumes that its claim has not reached the voters."""
@@ -89,7 +90,7 @@ TRANSITIONS = {
 }
 
 
-@dataclass(slots=True)
+@mutable
 class _Election:
     """The request for votes in one epoch, and its refusals."""
 
@@ -104,7 +105,7 @@ class _Election:
     """By voter, the in-sync record that it has sent instead of its vote."""
 
 
-@dataclass(eq=False, repr=False)
+@component
 class Candidate:
     """Runs this replica's election."""
 

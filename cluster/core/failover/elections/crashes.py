@@ -16,7 +16,7 @@ The other shards keep serving for a moment while a FAIL primary has a live repli
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import field
 
 from starling.cluster.core.effects import ClusterEvent
 from starling.cluster.core.failover.elections.obstacles import data_obstacle
@@ -28,6 +28,7 @@ from starling.cluster.core.membership.suspicion import Suspicion
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import parts
 from starling.protocol.gossip.messages import CrashCheck, CrashConfirmed
+from starling.protocol.values import component, mutable
 
 REPEAT_MIN_MS = 20
 """A dying process closes its sockets one by one, so the first connection may still be accepted."""
@@ -39,7 +40,7 @@ VALID_MS = 2000
 """
 
 
-@dataclass(slots=True)
+@mutable
 class _Check:
     """A crash check. `due_ms` is when to evaluate it, and `requesters` are the replicas to answer then."""
 
@@ -52,7 +53,7 @@ class _Check:
     requesters: dict[str, Peer] = field(default_factory=dict)
 
 
-@dataclass(eq=False, repr=False)
+@component
 class Crashes:
     """Runs crash checks, as the replica that suspects its primary and as a voter."""
 

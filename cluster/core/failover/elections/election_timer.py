@@ -9,12 +9,12 @@ cluster-fast-failover, the best replica does not wait at all.
 from __future__ import annotations
 
 from collections import deque
-from dataclasses import dataclass
 
 from starling.cluster.core.failover.elections import ranking
 from starling.cluster.core.failover.elections.manual_status import ManualFailoverStatus
 from starling.cluster.core.state import parts
 from starling.cluster.core.state.outbox import SAVE_MAX_MS
+from starling.protocol.values import component
 
 DELAY_MAX_MS = 500
 JITTER_MAX_MS = 200
@@ -23,7 +23,7 @@ FAST_RANK_DELAY_MS = 200
 BACKOFF_MS = 200
 
 
-@dataclass(eq=False, repr=False)
+@component
 class ElectionTimer:
     """Times one attempt, which may span several epochs."""
 

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
 from starling.cluster.core.effects import DataChosen
 from starling.cluster.core.failover.elections.manual_status import ManualFailoverStatus
 from starling.cluster.core.failover.elections.obstacles import LOG_TEXTS, Obstacle, data_obstacle
@@ -12,9 +10,10 @@ from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import parts
 from starling.protocol.data_state import DataState
 from starling.protocol.gossip.messages import SyncRecord
+from starling.protocol.values import component
 
 
-@dataclass(eq=False, repr=False)
+@component
 class Eligibility:
     _env: parts.Environment
     _outbox: parts.Outbox

@@ -10,19 +10,18 @@ better data. No guarantee of cluster-write-acks depends on these waits.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
 from starling.cluster.core.failover.elections.ranking import siblings
 from starling.cluster.core.membership.probe import Prober
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.server_reports import DataLoaded
 from starling.cluster.core.state import parts
+from starling.protocol.values import component
 
 HEAD_START_MS = 1000
 """How long a replica with more data gets to win, once its own wait has ended."""
 
 
-@dataclass(eq=False, repr=False)
+@component
 class RestoredReplica:
     """Adopts the loaded data, and wakes the candidate when its waits end."""
 

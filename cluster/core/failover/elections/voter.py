@@ -19,7 +19,7 @@ win. No rule of cluster-write-acks depends on it.
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 from starling.cluster.core.effects import ClusterEvent
 from starling.cluster.core.failover.elections.crashes import Crashes
@@ -27,11 +27,12 @@ from starling.cluster.core.failover.write_acks.sync_records import SyncRecords
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import parts
 from starling.protocol.gossip.messages import InSync, Vote, VoteRefused, VoteRequest, VoterListUpdate
+from starling.protocol.values import component
 
 VOTES_KEPT = 4096
 
 
-@dataclass(eq=False, repr=False)
+@component
 class RequestedSlots:
     """Checks the slots in a request for a vote, and corrects a candidate whose view of them is outdated."""
 
@@ -65,7 +66,7 @@ class RequestedSlots:
         return "" if is_current else "its view of its master differs from ours"
 
 
-@dataclass(eq=False, repr=False)
+@component
 class Voter:
     """Grants or refuses the votes that candidates request."""
 

@@ -6,13 +6,12 @@ slows down on each node at a different moment, and an idle disk shows nothing. S
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
 from starling.cluster.core.failover.elections.ranking import preference
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import parts
 from starling.protocol.gossip.health import NodeHealth
 from starling.protocol.gossip.messages import DiskChecked, DiskCheckRequest
+from starling.protocol.values import component
 
 _PREFERRED_MS = 500
 """How long, from the start of the check, to wait for a preferred replica if another has already passed."""
@@ -32,7 +31,7 @@ def can_elect_successor(members: parts.Members, voters: parts.Voters, ids: set[s
     return len(ids.intersection(voters.ids) - absent) >= voters.quorum
 
 
-@dataclass(eq=False, repr=False)
+@component
 class DiskCheck:
     """Runs one check at a time, and answers those of other nodes."""
 

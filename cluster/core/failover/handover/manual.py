@@ -16,8 +16,6 @@ clients send SENTINEL FAILOVER to all nodes at once, and only the primary can tu
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
 from starling.cluster.core.admin_commands import CommandRefused, HandOver
 from starling.cluster.core.effects import PauseWrites
 from starling.cluster.core.failover.elections.candidate import Candidate
@@ -35,6 +33,7 @@ from starling.cluster.core.quorum import REPEAT_MS
 from starling.cluster.core.state import parts
 from starling.protocol.data_state import DataState
 from starling.protocol.gossip.messages import PausedOffset, PauseRequest, TakeOverRequest
+from starling.protocol.values import component
 
 TIMEOUT_MS = 5000
 PAUSE_FACTOR = 2
@@ -53,7 +52,7 @@ _FLAWS = {
 }
 
 
-@dataclass(eq=False, repr=False)
+@component
 class ManualFailover:
     """Implements both the replica's and the primary's side of a manual failover."""
 

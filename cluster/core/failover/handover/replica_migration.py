@@ -13,17 +13,16 @@ orphan just gets an extra replica.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
 from starling.cluster.core.myself.roles import Roles
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import parts
+from starling.protocol.values import component
 
 DELAY_MS = 5000
 CHECK_PERIOD_MS = 500
 
 
-@dataclass(eq=False, repr=False)
+@component
 class SpareReplicas:
     _env: parts.Environment
     _outbox: parts.Outbox

@@ -19,7 +19,6 @@ written since the restart. A primary with complete files also stays once it has 
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass
 
 from starling.cluster.core.admin_commands import CommandRefused
 from starling.cluster.core.data.migration_records import HANDED_OVER, Phase, slots_of
@@ -35,6 +34,7 @@ from starling.cluster.spec.version import UNSUPPORTED_RELEASE
 from starling.protocol.data_state import DataState
 from starling.protocol.gossip.messages import RestartedWithoutData, RestartedWithoutDataAck
 from starling.protocol.position import UNCOUNTED, Content, DataReport, Position, Relation, is_better, relation
+from starling.protocol.values import component
 
 RECONNECT_MS = 2000
 """A running replica reconnects within this time: it tries once a second."""
@@ -46,7 +46,7 @@ HAND_OVER_RETRY_MS = 500
 NO_DATA = DataReport(Position(), Content.NOTHING, DataState.EMPTY)
 
 
-@dataclass(eq=False, repr=False)
+@component
 class Restart:
     """Decides whether a restarted primary serves the data that it loaded or asks a replica with newer data to
     take over. On a replica, it handles that request.

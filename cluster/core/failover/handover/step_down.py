@@ -19,8 +19,6 @@ Three rules prevent flapping:
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
 from starling.cluster.core.failover.elections.candidate import Candidate
 from starling.cluster.core.failover.elections.manual_status import ManualFailoverStatus
 from starling.cluster.core.failover.elections.ranking import preference
@@ -31,6 +29,7 @@ from starling.cluster.core.peers import Peer
 from starling.cluster.core.server_reports import ReplicationStatus
 from starling.cluster.core.state import parts
 from starling.protocol.gossip.health import IndexState, NodeHealth
+from starling.protocol.values import component
 
 GRACE_MAX_MS = 2000
 HAND_OVER_RETRY_MS = 500
@@ -54,7 +53,7 @@ _HANGS = (NodeHealth.SCRIPT_STUCK, NodeHealth.DISK_STALLED)
 _REFUSES_WRITES = (NodeHealth.SAVE_FAILED, NodeHealth.AOF_FAILED)
 
 
-@dataclass(eq=False, repr=False)
+@component
 class StepDown:
     """Keeps this node's `health`, and starts the hand-overs."""
 

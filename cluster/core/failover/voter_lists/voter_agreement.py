@@ -23,7 +23,7 @@ See docs/internals/write-acks.md.
 from __future__ import annotations
 
 from collections.abc import Callable, Collection
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 
 from starling.cluster.core.effects import ClusterEvent
 from starling.cluster.core.failover.voter_lists.voter_state import VoterStates
@@ -34,6 +34,7 @@ from starling.cluster.core.state import parts
 from starling.cluster.core.state.voters import NO_LIST, SavedVoterList
 from starling.protocol.gossip.messages import COUNTER_MAX, EPOCH_STEP_MAX, VERSION_MAX, VoterList
 from starling.protocol.gossip.voter_messages import VoterPromise, VoterProposal, VoterState
+from starling.protocol.values import component, mutable
 
 REPEAT_MAX_MS = 800
 DELAY_MS = 20
@@ -43,7 +44,7 @@ slot move arrive first.
 _SERIES = 1 << 32
 
 
-@dataclass(slots=True)
+@mutable
 class _Round:
     """One attempt to have a list accepted. `proposed` is None until a majority has promised the ballot."""
 
@@ -55,7 +56,7 @@ class _Round:
     accepted: dict[str, VoterState] = field(default_factory=dict)
 
 
-@dataclass(eq=False, repr=False)
+@component
 class VoterAgreement:
     """Proposes, accepts and spreads lists of voters. It calls `voters_changed` when it has adopted one."""
 

@@ -26,7 +26,6 @@ The primary takes the first of these changes that applies:
 from __future__ import annotations
 
 from collections.abc import Callable, Set
-from dataclasses import dataclass
 
 from starling.cluster.core.effects import ClusterEvent
 from starling.cluster.core.failover.write_acks.in_sync import InSyncSets
@@ -36,13 +35,14 @@ from starling.cluster.core.failover.write_acks.sync_records import SyncRecords
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import parts
 from starling.protocol.gossip.messages import VoterList, VoterListAck, VoterListUpdate
+from starling.protocol.values import component
 
 SPREAD_MS = 200
 REMIND_MS = 1000
 """The interval for sending the list to members that are PFAIL or FAIL."""
 
 
-@dataclass(eq=False, repr=False)
+@component
 class VoterChanges:
     """Stores and spreads the list of voters, and on the primary changes it. Idle in a sharded cluster.
 

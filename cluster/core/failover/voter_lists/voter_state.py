@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
 
 from starling.cluster.core.failover.write_acks.sync_records import SyncRecords
 from starling.cluster.core.peers import Peer
@@ -11,9 +10,10 @@ from starling.cluster.core.slots.ownership import Slots
 from starling.cluster.core.state import parts
 from starling.protocol.gossip.messages import COUNTER_MAX, Fact
 from starling.protocol.gossip.voter_messages import Lease, VoterState
+from starling.protocol.values import component
 
 
-@dataclass(eq=False, repr=False)
+@component
 class VoterStates:
     """Builds this node's VoterState and merges those of others. `merge_fact` applies a gossiped fact."""
 

@@ -12,8 +12,6 @@ instead runs a failover election for its own slots, which also yields a new epoc
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
 from starling.cluster.core.failover.write_acks.reelection import Reelection
 from starling.cluster.core.failover.write_acks.sync_records import SyncRecords
 from starling.cluster.core.myself.announce import Announcer
@@ -23,9 +21,10 @@ from starling.cluster.core.quorum import QuorumRequest, VotedOut
 from starling.cluster.core.state import parts
 from starling.protocol.gossip.messages import EpochGrant, EpochRequest, Update
 from starling.protocol.gossip.slotset import without
+from starling.protocol.values import component
 
 
-@dataclass(eq=False, repr=False)
+@component
 class EpochGrants:
     """Asks a majority of the primaries to approve a new config epoch for this node, and answers such requests
     from other primaries. Used with cluster-write-acks, and for atomic slot migrations.

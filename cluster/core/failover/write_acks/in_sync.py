@@ -9,8 +9,6 @@ A newly promoted primary starts with no agreed list, and a new epoch repeats the
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
 from starling.cluster.core.effects import InSyncChanged
 from starling.cluster.core.failover.write_acks.read_lease import ReadLease
 from starling.cluster.core.failover.write_acks.reelection import Reelection
@@ -25,11 +23,12 @@ from starling.protocol.gossip.messages import (
     InSyncAck,
     SyncRecord,
 )
+from starling.protocol.values import component
 
 REMIND_MS = 1000
 
 
-@dataclass(eq=False, repr=False)
+@component
 class InSyncSets:
     """Gets a majority of the primaries to store which of this primary's replicas have every acknowledged
     write.

@@ -23,7 +23,6 @@ A promise ends early when the successor sees us step down. We rely on 7/8 of it,
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import NamedTuple
 
 from starling.cluster.core.effects import InSyncChanged
@@ -33,6 +32,7 @@ from starling.cluster.core.peers import Peer
 from starling.cluster.core.settings import replica_lease_ms
 from starling.cluster.core.state import parts
 from starling.protocol.gossip.messages import Ack, SyncRecord
+from starling.protocol.values import component
 
 RETRY_MS = 100
 
@@ -50,7 +50,7 @@ class _Promise(NamedTuple):
 _NO_PROMISE = _Promise()
 
 
-@dataclass(eq=False, repr=False)
+@component
 class ReadLease:
     """Renews this primary's read lease by probing the voters and its replicas."""
 

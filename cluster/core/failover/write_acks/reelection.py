@@ -16,7 +16,6 @@ that from the votes of its re-election, and joins that shard too.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from enum import StrEnum, auto
 
 from starling.cluster.core.data.machine import Machine
@@ -26,6 +25,7 @@ from starling.cluster.core.peers import Peer
 from starling.cluster.core.quorum import REPEAT_MS, QuorumRequest, VotedOut
 from starling.cluster.core.state import parts
 from starling.protocol.gossip.messages import Vote, VoteRefused, VoteRequest
+from starling.protocol.values import component
 
 
 class ReelectionPhase(StrEnum):
@@ -52,7 +52,7 @@ TRANSITIONS = {
 }
 
 
-@dataclass(eq=False, repr=False)
+@component
 class Reelection:
     """Runs this primary's re-election. `fenced_at` is the highest vote fence that voters have reported."""
 

@@ -28,7 +28,7 @@ See docs/internals/write-acks.md.
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 from starling.cluster.core.failover.write_acks.lost_disks import replacement_of
 from starling.cluster.core.peers import Peer
@@ -43,9 +43,10 @@ from starling.protocol.gossip.messages import (
     Vote,
 )
 from starling.protocol.gossip.voter_messages import VoterState
+from starling.protocol.values import component
 
 
-@dataclass(eq=False, repr=False)
+@component
 class SyncRecords:
     """Stores each primary's list of in-sync replicas, the only ones that may replace it (cluster-write-acks).
 

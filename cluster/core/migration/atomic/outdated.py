@@ -6,14 +6,13 @@ because they may be the only copy. These are outdated instead, and `fix` would b
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
 from starling.cluster.core.state import parts
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.slotset import without
+from starling.protocol.values import component
 
 
-@dataclass(eq=False, repr=False)
+@component
 class OutdatedKeys:
     """Covers a primary that restarts from an old snapshot, and a lagging replica that is promoted."""
 

@@ -4,7 +4,7 @@ timers, restarts and role changes.
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import NamedTuple
 
 from starling.cluster.core.admin_commands import CommandRefused
@@ -42,6 +42,7 @@ from starling.cluster.core.slots.ownership import Slots
 from starling.cluster.core.state import parts
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.messages import MigrationReport, MigrationStatus
+from starling.protocol.values import component
 
 _QUESTIONS = (MigrationReport.READY, MigrationReport.COMMITTED, MigrationReport.RELEASED)
 
@@ -57,7 +58,7 @@ class _Reply(NamedTuple):
     epoch_floor: int
 
 
-@dataclass(eq=False, repr=False)
+@component
 class AtomicMigrations:
     """Runs the atomic slot migrations of this node. `grants` must not be shared with another component."""
 

@@ -7,8 +7,6 @@ shard says that it has no copy, or has left the cluster. A successor of the sour
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
 from starling.cluster.core.admin_commands import CommandRefused
 from starling.cluster.core.data.migration_records import ENDED, HANDED_OVER, UNRECORDED, Phase
 from starling.cluster.core.failover.elections.manual_status import ManualFailoverStatus
@@ -17,9 +15,10 @@ from starling.cluster.core.slots.ownership import Slots
 from starling.cluster.core.state import parts
 from starling.protocol.gossip.messages import MigrationReport
 from starling.protocol.gossip.slotset import without
+from starling.protocol.values import component
 
 
-@dataclass(eq=False, repr=False)
+@component
 class Source:
     """Advances the migrations in which this primary gives slots away."""
 

@@ -24,6 +24,7 @@ from starling.cluster.core.peers import Peer
 from starling.cluster.core.quorum import REPEAT_MS, QuorumRequest, VotedOut
 from starling.cluster.core.state import parts
 from starling.protocol.gossip.messages import MigrationReport, MigrationStatus
+from starling.protocol.values import component
 
 _LOGGED_RANGES_CHARS = 60
 _REPORTS = {
@@ -77,7 +78,7 @@ class Task:
         self.waits_since_ms.pop(name, None)
 
 
-@dataclass(eq=False, repr=False)
+@component
 class MigrationTable:
     """Holds this primary's migrations, and makes all changes to their records."""
 

@@ -8,8 +8,6 @@ no node of the source shard can obtain a greater epoch for the slots.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
 from starling.cluster.core.admin_commands import CommandRefused
 from starling.cluster.core.data.migration_records import Phase
 from starling.cluster.core.failover.write_acks.sync_records import SyncRecords
@@ -19,12 +17,13 @@ from starling.cluster.core.slots.ownership import Slots
 from starling.cluster.core.state import parts
 from starling.protocol.gossip.messages import MigrationReport, OwnerCheck, OwnerConfirmed
 from starling.protocol.gossip.slotset import without
+from starling.protocol.values import component
 
 _PERMISSIONS = (MigrationReport.COMMITTED, MigrationReport.RELEASED)
 _RELEASES = (MigrationReport.RELEASED, MigrationReport.NO_RECORD)
 
 
-@dataclass(eq=False, repr=False)
+@component
 class Target:
     """Advances the migrations to this primary. As a voter, it also confirms other targets' claims."""
 

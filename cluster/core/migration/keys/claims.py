@@ -13,8 +13,6 @@ The slot stays in the importing state meanwhile, so its keys are served through 
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
 from starling.cluster.core.data.slot_marks import MarkKind
 from starling.cluster.core.effects import ServingChanged
 from starling.cluster.core.failover.write_acks.epoch_grants import EpochGrants
@@ -22,9 +20,10 @@ from starling.cluster.core.myself.config_epoch import ConfigEpoch
 from starling.cluster.core.slots.ownership import Slots
 from starling.cluster.core.state import parts
 from starling.protocol.gossip import slotset
+from starling.protocol.values import component
 
 
-@dataclass(eq=False, repr=False)
+@component
 class SlotClaims:
     """Announces ownership of the imported slots that SETSLOT NODE has assigned to this node. With
     cluster-write-acks it first waits for the in-sync replicas and for a majority of the primaries.

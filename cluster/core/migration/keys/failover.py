@@ -11,7 +11,6 @@ A primary sends the migrating or importing state of its slots through the replic
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
 
 from starling.cluster.core.data.slot_marks import MarkKind, SlotMark
 from starling.cluster.core.effects import ServingChanged
@@ -21,6 +20,7 @@ from starling.cluster.core.slots.ownership import Slots
 from starling.cluster.core.state import parts
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.messages import StillMigrating, Vote
+from starling.protocol.values import component
 
 
 def _marks(kind: MarkKind, peer_ids: Mapping[int, str]) -> dict[int, SlotMark]:
@@ -29,7 +29,7 @@ def _marks(kind: MarkKind, peer_ids: Mapping[int, str]) -> dict[int, SlotMark]:
     return dict(zip(peer_ids, map(shared.__getitem__, peer_ids.values()), strict=True))
 
 
-@dataclass(eq=False, repr=False)
+@component
 class SlotFailover:
     _outbox: parts.Outbox
     _members: parts.Members

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
 from starling.cluster.core.admin_commands import (
     CommandRefused,
     SetSlotImporting,
@@ -19,9 +17,10 @@ from starling.cluster.core.server_reports import KeysLoaded
 from starling.cluster.core.slots.ownership import Slots
 from starling.cluster.core.state import parts
 from starling.protocol.gossip import slotset
+from starling.protocol.values import component
 
 
-@dataclass(eq=False, repr=False)
+@component
 class SetslotCommands:
     _env: parts.Environment
     _outbox: parts.Outbox

@@ -9,7 +9,6 @@ may have meant an earlier node at its address.
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
 from functools import partial
 
 from starling.cluster.core.core import Core
@@ -21,12 +20,13 @@ from starling.cluster.session.session import Session
 from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.types import ErrorReply
 from starling.protocol.slot_records import DatabaseKey
+from starling.protocol.values import mutable
 
 AskSource = Callable[[Peer, list[DatabaseKey], Callable[[str], None]], Callable[[], None]]
 """Sends keys to a source's answer(), and passes the error text to a callback. The result cancels that."""
 
 
-@dataclass(slots=True)
+@mutable
 class _Query:
     keys: list[DatabaseKey]
     import_count: int

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass
 from functools import partial
 from itertools import chain
 from zlib import crc32
@@ -28,6 +27,7 @@ from starling.cluster.store.rewrite import rewrite
 from starling.protocol.aof import timestamp_line
 from starling.protocol.aof_manifest import Manifest
 from starling.protocol.aof_trailers import with_seed
+from starling.protocol.values import mutable
 
 FAILURES_BEFORE_LIMIT = 3
 LIMIT_MS_MAX = 60 * 60_000
@@ -38,7 +38,7 @@ CUT_BYTES_MAX = 1 << 20
 """How much is left to copy for the cut, which replies may wait for."""
 
 
-@dataclass(slots=True)
+@mutable
 class _Rewrite:
     manifest: Manifest
     """The manifest to install."""

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass
 from zlib import crc32
 
 from starling.cluster.node.world import Files
 from starling.protocol import aof_delta
 from starling.protocol.aof import ANNOTATION_BYTES_MAX
 from starling.protocol.aof_trailers import Trailer, join_delta, parse_trailer
+from starling.protocol.values import mutable
 
 WINDOW_BYTES = 512 << 10
 PART_BYTES = 64 << 10
@@ -28,7 +28,7 @@ def last_checkpoint(files: Files, path: str, trailer: Trailer | None) -> Trailer
     return trailer
 
 
-@dataclass(slots=True)
+@mutable
 class Segment:
     """The part of an AOF file between two checkpoints. Each tuple has the values at its start and its end."""
 

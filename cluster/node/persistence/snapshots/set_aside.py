@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Callable
-from dataclasses import dataclass
 from functools import partial
 
 from starling.cluster.node.persistence.snapshots.child_progress import RDB
@@ -21,6 +20,7 @@ from starling.cluster.server.server import Server
 from starling.protocol.data_state import DataState
 from starling.protocol.position import Position
 from starling.protocol.takeover import has_dropped_writes
+from starling.protocol.values import component
 
 SNAPSHOTS_MAX = 3
 """A further snapshot replaces the oldest. Waiting for an administrator would cost a shard a replica."""
@@ -29,7 +29,7 @@ Done = Callable[[str], None]
 """Receives "" once the keys may be destroyed, or else why they could not be saved."""
 
 
-@dataclass(eq=False, repr=False)
+@component
 class SetAsideSnapshots:
     """Writes the files `set-aside-N-<dbfilename>`. No method may be called inside a request."""
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Generator
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import partial
 
 from starling.cluster.durability.data_files import DataFiles
@@ -29,6 +29,7 @@ from starling.protocol.data_state import DataState
 from starling.protocol.history import NO_TOKEN, TOKEN_FIELD, Offer
 from starling.protocol.position import AUX_FIELD, Position, Relation, parse_position, relation
 from starling.protocol.rdb.errors import CorruptFile
+from starling.protocol.values import component
 
 ID_CHARACTERS = 40
 _RDB_CHECKSUM_BYTES = 8
@@ -44,7 +45,7 @@ def _position(aux: dict[bytes, bytes]) -> Position:
     )
 
 
-@dataclass(repr=False, eq=False)
+@component
 class DataSet:
     """Loads the dataset from the RDB file or the AOF."""
 
