@@ -32,7 +32,7 @@ from starling.tools.bench.sections.replica_cost import run_replica_cost
 from starling.tools.bench.sections.restarts import run_restarts
 from starling.tools.bench.sections.routing import run_routing
 from starling.tools.bench.sections.scripts import run_scripts
-from starling.tools.bench.sections.slots import run_durable_reshard, run_slots
+from starling.tools.bench.sections.slots import run_durable_reshard, run_six_nodes, run_slots
 from starling.tools.bench.sections.snapshots import run_snapshots
 from starling.tools.bench.sections.startup import run_startup
 from starling.tools.bench.sections.write_acks import run_write_acks
@@ -74,8 +74,9 @@ SECTIONS = {
     "reshard": Section(
         "starling reshard with fsync on every write", run_durable_reshard, 300, is_optional=True
     ),
+    "six-nodes": Section("Six nodes with the defaults", run_six_nodes, 600, is_optional=True),
     "archive": Section("The archive", run_archive, 600, is_optional=True),
     "old-archive": Section("An archive of a week", run_old_archive, 300, is_optional=True),
 }
-PUBLISHED = ("routing", "hangs", "rebalance", "reshard")
+PUBLISHED = ("routing", "hangs", "rebalance", "reshard", "six-nodes")
 """The optional sections that the page shows in full, and that `--write` therefore runs by default."""

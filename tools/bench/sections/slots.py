@@ -5,6 +5,7 @@ It compares redis-cli, which moves one slot at a time, with `starling reshard`.
 
 from __future__ import annotations
 
+import itertools
 import shutil
 import subprocess
 import time
@@ -15,7 +16,7 @@ from functools import partial
 from starling.protocol.keyslot import key_slot
 from starling.tools.bench.harness.load import TIMEOUT_S, fill
 from starling.tools.bench.harness.results import Plan, Reading, Rows, run_rounds, side_by_side
-from starling.tools.bench.harness.servers import WAIT_TIMEOUT_S, BenchCluster, cluster
+from starling.tools.bench.harness.servers import WAIT_TIMEOUT_S, BenchCluster, Program, cluster, cpu_s
 from starling.tools.lib.client.waiting import wait_until
 from starling.tools.lib.console.progress import SilentProgress
 from starling.tools.lib.errors import AdminError
@@ -29,6 +30,8 @@ SLOTS = 200
 DURABLE_SLOTS = 1000
 KEYS = 100_000
 NODE_TIMEOUT_MS = 15_000
+EMPTY_SLOTS, FILLED_SLOTS, FILLED_KEYS = 500, 1820, 65_000
+IDLE_S = 5.0
 
 
 def run_slots(plan: Plan) -> Rows:
@@ -57,6 +60,53 @@ def run_durable_reshard(plan: Plan) -> Rows:
             title = f"slots with {KEYS // 16384} small keys each, --method {method}"
             move = partial(_by_starling, method=method)
             yield from run_rounds(plan, clusters, partial(_read, title, move, DURABLE_SLOTS))
+
+
+def run_six_nodes(plan: Plan) -> Rows:
+    """Measures the cluster's own work on three primaries and their replicas, with Starling's defaults."""
+    yield from run_rounds(plan, plan.programs, read_six_nodes)
+
+
+def read_six_nodes(program: Program) -> list[Reading]:
+    durability = {"appendonly": "yes", "appendfsync": "always"}
+    durability |= {"cluster-write-acks": "auto"} if program.is_starling else {}
+    with cluster(program, 1, NODE_TIMEOUT_MS, **durability) as nodes:
+        time.sleep(IDLE_S)  # The work of the start must not count.
+        _, idle_s = _timed(nodes, lambda *_: time.sleep(IDLE_S), 0)
+        cli_s, cli_cpu_s = _timed(nodes, _by_redis_cli, EMPTY_SLOTS)
+        with _topology(nodes) as topology:
+            source = _ends(topology)[0]
+            moving = frozenset(sorted(source.slots)[:FILLED_SLOTS])
+            keys = (key for number in itertools.count() if key_slot(key := b"key:%d" % number) in moving)
+            fill(
+                topology.client(source),
+                (("SET", key, "x" * 100) for key in itertools.islice(keys, FILLED_KEYS)),
+            )
+        atomic_s, _ = _timed(nodes, partial(_by_starling, method=Method.AUTO), FILLED_SLOTS)
+    return [
+        Reading("idle CPU time of all nodes", idle_s * 1000 / IDLE_S, " ms/s"),
+        Reading("redis-cli's reshard: time per empty slot", cli_s * 1000 / EMPTY_SLOTS, " ms"),
+        Reading("redis-cli's reshard: CPU of all nodes per slot", cli_cpu_s * 1000 / EMPTY_SLOTS, " ms"),
+        Reading(
+            f"starling reshard of {FILLED_SLOTS:,} slots with {FILLED_KEYS:,} keys", atomic_s * 1000, " ms"
+        ),
+    ]
+
+
+def _ends(topology: Cluster) -> list[Member]:
+    """Orders the primaries by their last slots, which a move of the lowest ones leaves unchanged."""
+    return sorted(topology.primaries, key=lambda member: max(member.slots))
+
+
+def _timed(nodes: BenchCluster, move: Move, count: int) -> tuple[float, float]:
+    """Returns the time of a move from the first primary to the second, and the CPU time of all nodes."""
+    wait_until("all nodes to agree", lambda: _problem(nodes), WAIT_TIMEOUT_S)
+    with _topology(nodes) as topology:
+        (source, target, _), clients = _ends(topology), [*map(topology.client, topology.members)]
+        cpu_s(*clients)  # The first INFO costs more than later ones.
+        before_s, began_s = cpu_s(*clients, with_children=True), time.monotonic()
+        move(topology, source, target, count)
+        return time.monotonic() - began_s, cpu_s(*clients, with_children=True) - before_s
 
 
 Move = Callable[[Cluster, Member, Member, int], None]

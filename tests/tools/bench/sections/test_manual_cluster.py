@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from starling.tools.bench.harness.servers import REFERENCE, STARLING, Program
-from starling.tools.bench.sections import manual_cluster
+from starling.tools.bench.sections import manual_cluster, slots
 from starling.tools.lib.errors import AdminError
 from tests.conftest import NO_SERVER, REQUIRED
 from tests.e2e.cluster import REDIS_CLI
@@ -48,3 +48,19 @@ def test_a_rebalance_that_moves_nothing_has_no_result(monkeypatch):
     monkeypatch.setattr(manual_cluster, "redis_cli_cluster", lambda *_, **__: None)
     with pytest.raises(AdminError, match="left 4 slots"):
         manual_cluster.read_rebalance(Program(REFERENCE, (str(peer_program("redis-8.8")),)))
+
+
+@pytest.mark.e2e
+@pytest.mark.skipif(REDIS_CLI is None and not REQUIRED, reason=NO_SERVER)
+def test_six_nodes_move_the_slots_that_hold_the_keys(monkeypatch):
+    for name, size in (("EMPTY_SLOTS", 3), ("FILLED_SLOTS", 200), ("FILLED_KEYS", 50), ("IDLE_S", 0.1)):
+        monkeypatch.setattr(slots, name, size)
+    moved, move = [], slots._by_starling
+
+    def counted(topology, source, target, count, method):
+        move(topology, source, target, count, method)
+        moved.append(topology.client(target).call("DBSIZE"))
+
+    monkeypatch.setattr(slots, "_by_starling", counted)
+    assert [each.value > 0 for each in slots.read_six_nodes(STARLING)] == [True] * 4
+    assert moved == [50]
