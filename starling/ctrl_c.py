@@ -9,6 +9,7 @@ import os
 import signal
 import sys
 from collections.abc import Callable
+lazy import threading
 
 EXIT_CODE = 130
 _REPEAT_AFTER_S = 0.05
@@ -52,8 +53,6 @@ def _follows_interrupt(error: BaseException | None) -> bool:
 
 
 def _install_hooks() -> None:
-    import threading
-
     def in_finalizer(failure: sys.UnraisableHookArgs) -> None:
         if failure.exc_type is KeyboardInterrupt:  # Python discards it, so the program would carry on.
             threading.Timer(

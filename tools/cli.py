@@ -11,6 +11,11 @@ from collections.abc import Iterator
 from contextlib import contextmanager, nullcontext
 
 from starling.ctrl_c import interruptible
+lazy from starling.cluster.node.os.title import set_title
+lazy from starling.cluster.node.process import main as node_main
+lazy from starling.tools.command_line.application import load, run
+lazy from starling.tools.command_line.version import print_version
+lazy from starling.tools.lib.console.subcommand_table import SUBCOMMANDS
 
 
 @contextmanager
@@ -30,12 +35,9 @@ def main(argv: list[str] | None = None) -> int:
         # Bypass typer: a node takes redis-server's arguments, including `--help`, and starts faster without
         # it.
         with _long_lived_objects():
-            from starling.cluster.node.process import main as node_main
-
-        return node_main(args[1:])
+            run_node = node_main  # This imports the server.
+        return run_node(args[1:])
     if args in (["--version"], ["-v"]):  # Importing typer would take most of the time.
-        from starling.tools.command_line.version import print_version
-
         print_version()
         return 0
     return interruptible(lambda: _run_subcommand(args, owns_process=argv is None))
@@ -50,9 +52,6 @@ def _hide_arguments(args: list[str]) -> None:
     """Leaves only the subcommand in `ps`. Any other argument may hold a secret: a flag, a URL, a directive,
     an ACL rule, or a command for `call`.
     """
-    from starling.cluster.node.os.title import set_title
-    from starling.tools.lib.console.subcommand_table import SUBCOMMANDS
-
     set_title(" ".join(["starling", *(name for name in args[:1] if name in SUBCOMMANDS)]))
 
 
@@ -61,8 +60,6 @@ def _run_subcommand(args: list[str], *, owns_process: bool) -> int:
         _hide_arguments(args)  # Before the slow imports.
     # In another program's process, freezing would keep that program's garbage forever.
     with _long_lived_objects() if owns_process else nullcontext():
-        from starling.tools.command_line.application import load, run
-
         root = load(args)
     return run(args, root)
 

@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+__lazy_modules__ = ["shutil"]
+
 import gc
 import os
+import shutil
 import signal
 import sys
 import time
@@ -269,8 +272,6 @@ def _announce(world: OsWorld, options: ServerOptions, log: Log) -> None:
 
 def _set_socket_group(options: ServerOptions) -> None:
     if options.unixsocket and options.unixsocketgroup:
-        import shutil  # Imported here, because it loads three compression libraries.
-
         try:
             shutil.chown(options.unixsocket, group=options.unixsocketgroup)
         except (OSError, LookupError) as error:

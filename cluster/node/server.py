@@ -14,9 +14,10 @@ tests/cluster/node/test_ownership.py lists the permitted calls of both kinds.
 
 from __future__ import annotations
 
+__lazy_modules__ = ["starling.cluster.node.monitoring.http"]
+
 from collections.abc import Callable, Iterator
 from functools import cached_property, partial
-from typing import TYPE_CHECKING
 
 from starling.cluster.core.data.saved_data import DAMAGED_FILES
 from starling.cluster.engine.engine import Engine
@@ -40,6 +41,7 @@ from starling.cluster.node.lifecycle.health import HealthCheck
 from starling.cluster.node.lifecycle.shutdown import Shutdown
 from starling.cluster.node.lifecycle.stuck_scripts import StuckScripts
 from starling.cluster.node.migration.keys.migrate import Transfers
+from starling.cluster.node.monitoring.http import MetricsServer
 from starling.cluster.node.monitoring.info import NodeInfo
 from starling.cluster.node.os.cgroup import fits_cgroup
 from starling.cluster.node.os.permission_advice import with_permission_advice
@@ -64,9 +66,6 @@ from starling.cluster.spec.options import ServerOptions
 from starling.cluster.store.clock import Clock
 from starling.cluster.store.keyspace import Keyspace
 from starling.protocol.data_state import DataEvent
-
-if TYPE_CHECKING:
-    from starling.cluster.node.monitoring.http import MetricsServer
 
 
 class ServerNode:
@@ -229,9 +228,6 @@ class ServerNode:
 
     @cached_property
     def _metrics_server(self) -> MetricsServer:
-        # Importing prometheus_client takes 50 ms, which a node without a metrics-port avoids.
-        from starling.cluster.node.monitoring.http import MetricsServer
-
         return MetricsServer(self)
 
     def start(

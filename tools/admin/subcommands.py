@@ -66,6 +66,7 @@ from starling.tools.lib.nodes.keyspace import database_sizes
 from starling.tools.lib.nodes.migrations import cancel_failing, cluster_migrations
 from starling.tools.lib.nodes.slots import SLOT_COUNT, show_ranges
 from starling.tools.lib.nodes.topology import Cluster, Member, read_view
+lazy from starling.tools.admin.data_check.run import check_data
 
 app = typer.Typer()
 
@@ -150,9 +151,6 @@ def check(
     compared.
     """
     if data or repair:
-        # Import here, because it loads parts of the server that the other subcommands do not need.
-        from starling.tools.admin.data_check.run import check_data
-
         confirm_repair = partial(confirm_loss, yes=yes) if repair else None
         raise typer.Exit(0 if check_data(parse_address(where), access, timeout, confirm_repair) else 1)
     access = access.to_any_release()

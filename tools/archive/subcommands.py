@@ -9,7 +9,7 @@ import json
 import os
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
@@ -21,9 +21,18 @@ from starling.tools.lib.console.output import print_data, say
 from starling.tools.lib.console.times import parse_duration_ms, parse_period_ms
 from starling.tools.lib.console.units import first_few
 from starling.tools.lib.errors import AdminError
-
-if TYPE_CHECKING:
-    from starling.tools.lib.archives.catalog import Catalog
+lazy from starling.tools.archive.keeping import set_retention
+lazy from starling.tools.archive.log import period, selected, show_log
+lazy from starling.tools.archive.process import record
+lazy from starling.tools.archive.summary import Summary
+lazy from starling.tools.archive.timeline import show_timeline, timeline
+lazy from starling.tools.archive.verification import age_fault, find_faults
+lazy from starling.tools.lib.archiver.starting import Settings
+lazy from starling.tools.lib.archives.catalog import Catalog, now_ms, open_catalog
+lazy from starling.tools.lib.bulk.running import rare_collections
+lazy from starling.tools.lib.nodes.layout import Nodes
+lazy from starling.tools.lib.nodes.standalone import member_address
+lazy from starling.tools.lib.storage.locations import open_location
 
 archive = typer.Typer(no_args_is_help=True, help="Back up continuously, for a restore to any second.")
 app = typer.Typer()
@@ -61,12 +70,6 @@ def run(
     access: Access,
 ) -> None:
     """Record the writes of a cluster or server until stopped. A restart continues the archive."""
-    from starling.tools.archive.process import record
-    from starling.tools.lib.archiver.starting import Settings
-    from starling.tools.lib.nodes.layout import Nodes
-    from starling.tools.lib.nodes.standalone import member_address
-    from starling.tools.lib.storage.locations import open_location
-
     keep_ms = None if keep is None else _keep_ms("--keep", keep)
     if (interval_ms := parse_duration_ms("--interval", interval)) not in _INTERVAL_MS:
         raise AdminError("--interval must be from 100ms to 30s")
@@ -88,9 +91,6 @@ def list_(
     as_json: Annotated[bool, typer.Option("--json", help="Print the periods as JSON.")] = False,
 ) -> None:
     """Show the times that can be restored. Gaps, flushes and mass deletions are marked."""
-    from starling.tools.archive.timeline import show_timeline, timeline
-    from starling.tools.lib.archives.catalog import now_ms
-
     with _catalog(place) as catalog:
         if as_json:
             print_data(json.dumps({"periods": timeline(catalog, now_ms())}, indent=2))
@@ -124,10 +124,6 @@ def log(
     ] = False,
 ) -> None:
     """Print the writes of a period, and count them by kind and time."""
-    from starling.tools.archive.log import period, selected, show_log
-    from starling.tools.archive.summary import Summary
-    from starling.tools.lib.bulk.running import rare_collections
-
     wanted_ms = parse_period_ms(start, end)
     names = {os.fsencode(each).upper() for each in command or ()}
     with _catalog(place) as catalog, rare_collections():
@@ -144,10 +140,6 @@ def verify(
     ] = "90s",
 ) -> None:
     """Check every object, and replay each shard. Exits with code 1 if anything is damaged, missing or old."""
-    from starling.tools.archive.timeline import show_timeline
-    from starling.tools.archive.verification import age_fault, find_faults
-    from starling.tools.lib.archives.catalog import now_ms
-
     age_ms_max = None if max_age.lower() == "off" else parse_duration_ms("--max-age", max_age)
     listed_ms = now_ms()
     with sigterm_as_interrupt(), _catalog(place) as catalog:
@@ -167,8 +159,6 @@ def keep_(
     yes: Yes = False,
 ) -> None:
     """Change how long an archive keeps its restore points. It says what that deletes, and asks."""
-    from starling.tools.archive.keeping import set_retention
-
     keep_ms = _keep_ms("the duration", duration)
     with _catalog(place) as catalog:
         set_retention(catalog, keep_ms, yes=yes)
@@ -182,9 +172,6 @@ def _keep_ms(name: str, text: str) -> int:
 
 @contextmanager
 def _catalog(place: str) -> Iterator[Catalog]:
-    from starling.tools.lib.archives.catalog import open_catalog
-    from starling.tools.lib.storage.locations import open_location
-
     with _storage_errors(place):
         yield open_catalog(open_location(place))
 

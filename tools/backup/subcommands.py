@@ -14,6 +14,8 @@ from starling.tools.lib.console.interrupts import sigterm_as_interrupt
 from starling.tools.lib.console.output import say
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.nodes.layout import Nodes
+lazy from starling.tools.backup.backup import Backup, BackupOptions
+lazy from starling.tools.lib.bulk.reading.snapshot import EXPORT_ADVICE
 
 app = typer.Typer()
 
@@ -41,9 +43,6 @@ def backup(
     access: Access,
 ) -> None:
     """Back up a Starling, Redis or Valkey cluster or server: one RDB file per shard, and a manifest."""
-    from starling.tools.backup.backup import Backup, BackupOptions
-    from starling.tools.lib.bulk.reading.snapshot import EXPORT_ADVICE
-
     access = access.to_any_release()  # An operator wants a backup before the upgrade.
     try:
         with sigterm_as_interrupt(), closing(Nodes(parse_address(where), access, say)) as nodes:

@@ -41,6 +41,7 @@ from starling.tools.testing.cluster import Cluster
 from starling.tools.testing.network import NETWORK_FAULTS, NO_NETWORK_FAULTS, has_own_addresses
 from starling.tools.testing.options import Options
 from starling.tools.testing.running import RunningCluster
+lazy from starling.tools.testing.existing import find_cluster
 
 app = typer.Typer()
 
@@ -201,9 +202,6 @@ def _find(where: str, access: Access, *, is_random: bool) -> RunningCluster:
 
     Raises AdminError if random faults could destroy the data of a primary that has no replica.
     """
-    # Imported here so that the other subcommands do not pay for importing psutil.
-    from starling.tools.testing.existing import find_cluster
-
     cluster = find_cluster(parse_address(where), access)
     with closing(cluster):
         cluster.wait_ok()

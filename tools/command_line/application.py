@@ -15,6 +15,7 @@ from starling.tools.lib.console.advice import one_run
 from starling.tools.lib.console.subcommand_table import GROUPS, SUBCOMMANDS
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.nodes.preflight import with_directive
+lazy from starling.tools.lib.console.output import print_error
 
 _SIM = "Simulate clusters deterministically, running the production code on virtual time."
 
@@ -40,9 +41,6 @@ class _Subcommands(TyperGroup):
 
 
 def _print_error(line: str) -> None:
-    # Import here, because `starling --help` does not need Rich.
-    from starling.tools.lib.console.output import print_error
-
     print_error(redacted(line))
 
 

@@ -6,7 +6,7 @@ import signal
 import threading
 import time
 from functools import partial
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
@@ -14,9 +14,14 @@ from starling.tools.lib.client.access import with_access
 from starling.tools.lib.client.connection import Access, Address, Client, parse_address
 from starling.tools.lib.console.output import say
 from starling.tools.lib.errors import AdminError
-
-if TYPE_CHECKING:
-    from starling.tools.dashboard.play.api import Play
+lazy from starling.tools.dashboard.feed import Feed
+lazy from starling.tools.dashboard.heat import Heat
+lazy from starling.tools.dashboard.page_state import PageState
+lazy from starling.tools.dashboard.play.api import Play
+lazy from starling.tools.dashboard.play.session import play_session
+lazy from starling.tools.dashboard.server import PageServer
+lazy from starling.tools.dashboard.slot import inspect_slot
+lazy from starling.tools.lib.live.monitor import TIMEOUT_S
 
 app = typer.Typer()
 
@@ -52,9 +57,6 @@ def dashboard(
         assert entry is not None
         _serve(port, entry, access.to_any_release(), None)
         return
-    # Import here, so that the other subcommands do not pay for loading it.
-    from starling.tools.dashboard.play.session import play_session
-
     for number in (signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, signal.default_int_handler)
     with play_session(entry, access) as (first, played):
@@ -63,13 +65,6 @@ def dashboard(
 
 def _serve(port: int, entry: Address, access: Access, play: Play | None) -> None:
     """Serves the dashboard until Ctrl-C."""
-    from starling.tools.dashboard.feed import Feed
-    from starling.tools.dashboard.heat import Heat
-    from starling.tools.dashboard.page_state import PageState
-    from starling.tools.dashboard.server import PageServer
-    from starling.tools.dashboard.slot import inspect_slot
-    from starling.tools.lib.live.monitor import TIMEOUT_S
-
     page_state = PageState(entry, lambda address: Client(address, access, timeout_s=TIMEOUT_S), play)
     monitor = page_state.monitor
     server = PageServer(port, Feed(), partial(inspect_slot, monitor), Heat(monitor).to_json, play)

@@ -17,6 +17,10 @@ from starling.tools.lib.console.output import print_error, say
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.nodes.layout import Nodes
 from starling.tools.lib.nodes.preflight import with_directive
+lazy from starling.tools.importing.driver import Import
+lazy from starling.tools.importing.entry import open_source
+lazy from starling.tools.importing.options import ImportOptions
+lazy from starling.tools.importing.target import ImportTarget
 
 app = typer.Typer()
 
@@ -91,11 +95,6 @@ def import_(
     Afterwards the source serves reads and refuses writes. Exits with code 1 if it fails before changing
     anything, and 3 if it fails later. It can be run again after an interruption.
     """
-    from starling.tools.importing.driver import Import
-    from starling.tools.importing.entry import open_source
-    from starling.tools.importing.options import ImportOptions
-    from starling.tools.importing.target import ImportTarget
-
     upstream = parse_address(replicate_from) if replicate_from else None
     flags = rehearse, with_settings, yes, rewrite_config, skip_unsupported
     options = ImportOptions(database, timeout, upstream, sentinel_password, *flags)

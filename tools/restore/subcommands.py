@@ -21,6 +21,8 @@ from starling.tools.lib.console.interrupts import sigterm_as_interrupt
 from starling.tools.lib.console.times import parse_time_ms
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.nodes.slots import from_ranges, parse_range
+lazy from starling.tools.restore.restore import Restore, RestoreOptions
+lazy from starling.tools.restore.sources import Selection, prepared
 
 app = typer.Typer()
 
@@ -121,9 +123,6 @@ def restore(
     Exits with code 1 if it fails before writing anything, and 3 if it fails later. It can be run again after
     an interruption.
     """
-    from starling.tools.restore.restore import Restore, RestoreOptions
-    from starling.tools.restore.sources import Selection, prepared
-
     if replace and skip_existing:
         raise AdminError("--replace and --skip-existing are mutually exclusive")
     if lost_shards and (match or slots or database is not None or with_settings or shift_ttls):

@@ -5,13 +5,12 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncGenerator, Awaitable, Callable
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 from weakref import WeakSet
 
-if TYPE_CHECKING:
-    from redis import Redis, RedisCluster
-    from redis.asyncio import Redis as AsyncRedis
-    from redis.asyncio import RedisCluster as AsyncRedisCluster
+lazy from redis import Redis, RedisCluster, RedisError
+lazy from redis.asyncio import Redis as AsyncRedis
+lazy from redis.asyncio import RedisCluster as AsyncRedisCluster
 
 
 class _Use(NamedTuple):
@@ -33,31 +32,23 @@ class AppClients:
         self._blocking: WeakSet[Redis | RedisCluster] = WeakSet()
 
     def plain(self, url: str, /, **options: Any) -> Redis:
-        from redis import Redis
-
         client: Redis = Redis.from_url(url, **options)
         self._blocking.add(client)
         return client
 
     def cluster(self, url: str, /, **options: Any) -> RedisCluster:
-        from redis import RedisCluster
-
         client: RedisCluster = RedisCluster.from_url(url, **options)
         self._blocking.add(client)
         return client
 
     def async_plain(self, url: str, /, **options: Any) -> AsyncRedis:
-        from redis.asyncio import Redis
-
-        client: Redis = Redis.from_url(url, **options)
+        client: AsyncRedis = AsyncRedis.from_url(url, **options)
         pool: Any = client.connection_pool
         pool.get_connection = self._closing_with_loop(client, pool.get_connection)
         return client
 
     def async_cluster(self, url: str, /, **options: Any) -> AsyncRedisCluster:
-        from redis.asyncio import RedisCluster
-
-        client: RedisCluster = RedisCluster.from_url(url, **options)
+        client: AsyncRedisCluster = AsyncRedisCluster.from_url(url, **options)
         patched: Any = client
         patched.initialize = self._closing_with_loop(client, client.initialize)
         return client
@@ -94,8 +85,6 @@ async def _closer(use: _Use) -> AsyncGenerator[None]:
 
     asyncio has no shutdown hook, but its runners close all suspended generators before they close the loop.
     """
-    from redis import RedisError
-
     try:
         yield
     finally:

@@ -14,6 +14,8 @@ import time
 from contextlib import suppress
 from pathlib import Path
 
+lazy import psutil
+
 _POLL_S = 0.2
 
 
@@ -22,8 +24,6 @@ def kill_nodes(folder: Path, logs: str) -> bool:
 
     Unlike the pidfiles, this also finds a node that has only just started, and a node's snapshot child.
     """
-    import psutil
-
     paths = {str(path) for path in folder.glob(logs)}
     has_killed = False
     for process in psutil.process_iter():

@@ -9,14 +9,14 @@ from contextlib import closing, suppress
 from dataclasses import dataclass
 from itertools import count, islice
 from types import TracebackType
-from typing import TYPE_CHECKING, Self
+from typing import Self
+
+lazy from redis.cluster import RedisCluster
+lazy from redis.exceptions import RedisClusterException, RedisError
 
 from starling.protocol.keyslot import key_slot
 from starling.tools.lib.client.waiting import wait_until
 from starling.tools.lib.errors import AdminError
-
-if TYPE_CHECKING:
-    from redis.cluster import RedisCluster
 
 KEYS = 16
 LATE_S = 1.0
@@ -138,8 +138,6 @@ class Writes:
         """Starts the writing clients and waits until each has had a write acknowledged. Raises AdminError on
         timeout.
         """
-        from redis.exceptions import RedisClusterException, RedisError
-
         try:
             clients = [self._connect() for _ in self._shards]
         except (RedisError, RedisClusterException) as error:
@@ -181,8 +179,6 @@ class Writes:
         """Tries once to update `lost` and `checked`, even while the clients write. Returns why that failed,
         or "".
         """
-        from redis.exceptions import RedisClusterException, RedisError
-
         # Count first, or a write that is acknowledged after its key was read would seem lost.
         counts = [(shard, shard.acknowledged) for shard in self._shards]
         try:
@@ -195,8 +191,6 @@ class Writes:
 
     def clear(self) -> None:
         """Deletes the written keys, ignoring errors."""
-        from redis.exceptions import RedisClusterException, RedisError
-
         keys = [key for shard in self._shards for key in shard.keys]
         with (
             suppress(AdminError, RedisError, RedisClusterException, OSError),
@@ -212,8 +206,6 @@ class Writes:
             thread.join()
 
     def _write(self, shard: _Shard, client: RedisCluster) -> None:
-        from redis.exceptions import RedisClusterException, RedisError
-
         due_s = last_s = self._time.now_s()
         while not self._ending.wait(max(_PAUSE_S, due_s - self._time.now_s())):
             is_acknowledged = False

@@ -13,6 +13,8 @@ from starling.tools.lib.client.connection import Access, Client, parse_address
 from starling.tools.lib.console.arguments import EntryNode
 from starling.tools.lib.console.interrupts import handled
 from starling.tools.lib.errors import AdminError
+lazy from starling.tools.lib.live.monitor import TIMEOUT_S, ClusterMonitor
+lazy from starling.tools.top.screen import Top
 
 app = typer.Typer()
 
@@ -26,10 +28,6 @@ def top(where: EntryNode, *, access: Access) -> None:
     """
     if not (sys.stdin.isatty() and sys.stdout.isatty()):
         raise AdminError("`top` needs a terminal; use `info` or `events` instead")
-    # Import here, so that the other subcommands do not pay for loading Textual.
-    from starling.tools.lib.live.monitor import TIMEOUT_S, ClusterMonitor
-    from starling.tools.top.screen import Top
-
     monitor = ClusterMonitor(
         parse_address(where), lambda address: Client(address, access.to_any_release(), timeout_s=TIMEOUT_S)
     )

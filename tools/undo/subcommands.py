@@ -19,6 +19,8 @@ from starling.tools.lib.console.output import say
 from starling.tools.lib.console.times import parse_period_ms
 from starling.tools.lib.nodes.layout import Nodes
 from starling.tools.lib.nodes.standalone import member_address
+lazy from starling.tools.lib.storage.locations import open_location
+lazy from starling.tools.undo.undo import Undo, UndoOptions
 
 app = typer.Typer()
 
@@ -65,9 +67,6 @@ def undo(
     Exits with code 1 if it fails before writing anything, and 3 if it fails later. It can be run again after
     an interruption.
     """
-    from starling.tools.lib.storage.locations import open_location
-    from starling.tools.undo.undo import Undo, UndoOptions
-
     run: Undo | None = None
     with (
         reporting_outcome("undo", RULES, lambda: run is not None and run.has_written),

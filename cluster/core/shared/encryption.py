@@ -6,16 +6,27 @@ but authenticates no one. The bus does that.
 
 from __future__ import annotations
 
+__lazy_modules__ = [
+    "cryptography.exceptions",
+    "cryptography.hazmat.primitives.asymmetric.x25519",
+    "cryptography.hazmat.primitives.ciphers.aead",
+    "cryptography.hazmat.primitives.hashes",
+    "cryptography.hazmat.primitives.kdf.hkdf",
+]
+
 from collections.abc import Callable
 from functools import cached_property
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+from cryptography.exceptions import InvalidTag
+from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey, X25519PublicKey
+from cryptography.hazmat.primitives.ciphers.aead import ChaCha20Poly1305
+from cryptography.hazmat.primitives.hashes import SHA256
+from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 
 from starling.protocol.gossip.fields import MalformedFrame
 
 # cryptography is imported on first use, because it costs a node megabytes and slows its start.
-if TYPE_CHECKING:
-    from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey
-    from cryptography.hazmat.primitives.ciphers.aead import ChaCha20Poly1305
 
 _KEY_BYTES: Final = 32
 _NONCE: Final = bytes(12)
@@ -42,25 +53,16 @@ class Encryption:
         return key.public_key().public_bytes_raw() + _cipher(key, receiver_key).encrypt(_NONCE, data, None)
 
     def decrypt(self, data: bytes) -> bytes:
-        from cryptography.exceptions import InvalidTag
-
         try:
             return _cipher(self._private_key, data[:_KEY_BYTES]).decrypt(_NONCE, data[_KEY_BYTES:], None)
         except InvalidTag:
             raise MalformedFrame("encrypted for another key") from None
 
     def _new_key(self) -> X25519PrivateKey:
-        from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey
-
         return X25519PrivateKey.from_private_bytes(self.secret(_KEY_BYTES))
 
 
 def _cipher(own: X25519PrivateKey, other: bytes) -> ChaCha20Poly1305:
-    from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PublicKey
-    from cryptography.hazmat.primitives.ciphers.aead import ChaCha20Poly1305
-    from cryptography.hazmat.primitives.hashes import SHA256
-    from cryptography.hazmat.primitives.kdf.hkdf import HKDF
-
     try:
         secret = own.exchange(X25519PublicKey.from_public_bytes(other))
     except ValueError:

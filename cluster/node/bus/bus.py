@@ -19,10 +19,13 @@ send data to an open port, so input that does not parse is counted, logged at mo
 
 from __future__ import annotations
 
+__lazy_modules__ = ["starling.cluster.node.bus.keyring"]
+
 from collections.abc import Callable, Container
 
 from starling.cluster.core.effects import Address
 from starling.cluster.node.bus.admission import Admission
+from starling.cluster.node.bus.keyring import KeyRing
 from starling.cluster.node.bus.links import BusStats, IncomingLink, OutgoingLink
 from starling.cluster.node.runtime.log import Log, Throttle
 from starling.cluster.node.world import DatagramPort, Endpoint, Link, Listener, World
@@ -101,8 +104,6 @@ class Bus:
         on_refused: Callable[[Address], None] = lambda _: None,
         accept_relay: Callable[[], Endpoint | None] = lambda: None,
     ) -> None:
-        from starling.cluster.node.bus.keyring import KeyRing  # Only a cluster node imports `cryptography`.
-
         self.stats = BusStats()
         self.port = 0
         self.sendbuf_limit = 0

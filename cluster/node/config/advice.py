@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+__lazy_modules__ = ["difflib"]
+
 import re
+from difflib import get_close_matches
 
 from starling.cluster.spec.options import BY_NAME
 from starling.cluster.spec.typing_mistakes import (
@@ -69,8 +72,6 @@ def is_confidential(line: str) -> bool:
 
 
 def _close_names(name: str) -> list[str]:
-    from difflib import get_close_matches  # Imported here, because a valid config does not need it.
-
     return get_close_matches(name, BY_NAME, 1, cutoff=0.7)
 
 

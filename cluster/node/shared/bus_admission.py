@@ -14,6 +14,8 @@ is in that state from a member that has proved the password, from a seed, or fro
 
 from __future__ import annotations
 
+__lazy_modules__ = ["starling.cluster.node.bus.key_exchange"]
+
 from collections.abc import Callable, Iterable
 from typing import Final
 
@@ -21,6 +23,7 @@ from starling.cluster.core.core import Core
 from starling.cluster.core.effects import Address
 from starling.cluster.node.bus.admission import UNPROVEN, Applicant
 from starling.cluster.node.bus.bus import Bus
+from starling.cluster.node.bus.key_exchange import public_key_of
 from starling.cluster.node.clients.addresses import is_local
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.shared.join_passwords import JoinPasswords
@@ -74,8 +77,6 @@ class BusAdmission:
         passwords: JoinPasswords,
         settle: Callable[[], None],
     ) -> None:
-        from starling.cluster.node.bus.key_exchange import public_key_of
-
         self._world, self._log, self._server, self._core, self._bus = world, log, server, core, bus
         self._passwords, self._settle = passwords, settle
         self._keys = core.member_keys

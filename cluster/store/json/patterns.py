@@ -6,8 +6,12 @@ backtracks, is what RedisJSON uses, and comes in wheels for all our platforms.
 
 from __future__ import annotations
 
+__lazy_modules__ = ["pydantic_core"]
+
 import re
 from collections.abc import Callable
+
+from pydantic_core import SchemaError, SchemaValidator
 
 _CACHED_PATTERNS = 64
 """pydantic-core keeps fewer compiled patterns than this, of up to 10 MB each, and cannot be told not to."""
@@ -33,8 +37,6 @@ def searcher(pattern: bytes) -> Callable[[bytes], bool]:
 
 
 def _compiled(pattern: bytes) -> Callable[[bytes], bool]:
-    from pydantic_core import SchemaError, SchemaValidator
-
     try:
         schema = {"type": "str", "pattern": pattern.decode(), "regex_engine": "rust-regex"}
         return SchemaValidator(schema).isinstance_python

@@ -5,6 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from pathlib import Path
 
+lazy from matplotlib import rc_context
+lazy from matplotlib.backends.backend_svg import FigureCanvasSVG
+lazy from matplotlib.figure import Figure
+
 from starling.tools.bench.reports.labels import label
 from starling.tools.bench.reports.records import Record, worst_first
 
@@ -16,10 +20,6 @@ _GOLDEN = 0.618
 
 def save(path: Path, records: Sequence[Record]) -> None:
     """Draws the current rows at `path`, and names each section's worst. The same rows give the same bytes."""
-    from matplotlib import rc_context
-    from matplotlib.backends.backend_svg import FigureCanvasSVG
-    from matplotlib.figure import Figure
-
     titles = dict.fromkeys(each.section for each in records)
     found = {title: worst_first(each for each in records if each.section == title) for title in titles}
     sections = {title: rows for title, rows in found.items() if rows}

@@ -7,6 +7,8 @@ from functools import cache
 from random import Random
 from typing import Any
 
+lazy import numpy as np
+
 from starling.tools.bench.workloads.datasets import Request
 
 DIMENSIONS = 384
@@ -96,8 +98,6 @@ def embeddings(count: int) -> Any:
     They share a direction, gather around topics, and vary most along a few axes. Uniform random vectors have
     no near neighbors, which would be unfair to a graph.
     """
-    import numpy as np  # Imported here, because it would slow down the start of every other tool.
-
     random = np.random.default_rng(1)
     rotation = np.linalg.qr(random.normal(size=(DIMENSIONS, DIMENSIONS))).Q
     axes = (rotation * np.exp(-np.arange(DIMENSIONS) / 45)).T.astype(np.float32)

@@ -4,6 +4,10 @@ from __future__ import annotations
 
 import re
 from datetime import UTC, datetime, timedelta
+lazy from zoneinfo import ZoneInfo, available_timezones
+
+lazy import durationpy
+lazy from dateutil.parser import parse
 
 from starling.tools.lib.errors import AdminError
 
@@ -82,8 +86,6 @@ def _last_occurrence(parts: re.Match[str]) -> datetime:
 
 
 def _local_time(date: str, clock: str) -> datetime:
-    from dateutil.parser import parse
-
     numbers = sorted(map(len, re.findall(r"\d+", date)))
     if not _YEAR_FIRST.fullmatch(date) and not (_MONTH_NAME.search(date) and numbers in ([1, 4], [2, 4])):
         raise ValueError("it needs a whole date in a clear order, such as 2027-01-04 or 4 Jan 2027")
@@ -96,8 +98,6 @@ def _local_time(date: str, clock: str) -> datetime:
 
 
 def _offset(parts: re.Match[str], time: datetime) -> timedelta:
-    from zoneinfo import ZoneInfo, available_timezones
-
     if sign := parts["sign"]:
         return timedelta(hours=int(sign + parts["hours"]), minutes=int(sign + (parts["minutes"] or "0")))
     if not (name := parts["zone"]):
@@ -117,8 +117,6 @@ def _offset(parts: re.Match[str], time: datetime) -> timedelta:
 
 def parse_duration_ms(flag: str, text: str) -> int:
     """Parses a duration such as 500ms, 1h30m or "7 days". A year has 365 days. Raises AdminError."""
-    import durationpy
-
     if re.search(r"\d\s*(M|(?i:mm|mos?|mons?|mths?|months?))(?![A-Za-z])", text):
         raise AdminError(
             f"{flag} cannot be {text!r}: months differ in length, so write days, as in 180d, "

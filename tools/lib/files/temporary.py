@@ -7,6 +7,7 @@ import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from typing import IO
+lazy import sqlite3
 
 from starling.tools.lib.errors import AdminError
 
@@ -34,8 +35,6 @@ def temporary_space(what: str) -> Iterator[None]:
 @contextmanager
 def sqlite_space(what: str) -> Iterator[None]:
     """SQLite has another order of preference for its folder than the tempfile module."""
-    import sqlite3  # It costs the archiver memory.
-
     try:
         yield
     except sqlite3.Error as error:

@@ -11,16 +11,14 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from starling.cluster.node.config.text_files import decode_text
 from starling.tools.lib.client.connection import Address
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.local.node_dir import NodeDir
-
-if TYPE_CHECKING:
-    from starling.cluster.core.nodes_format import SavedView
-    from starling.cluster.core.peers import Peer
+lazy from starling.cluster.core.nodes_format import CorruptNodesConf, SavedView, parse
+lazy from starling.cluster.core.peers import Peer
+lazy from starling.cluster.node.core.config_versions import RECENT_SUFFIX, newest
 
 
 @dataclass
@@ -93,10 +91,6 @@ def _next_relative(found: Mapping[NodeDir, SavedView], views: Mapping[NodeDir, S
 
 
 def _read(node_dir: NodeDir, nodes_conf: Callable[[NodeDir], Path]) -> SavedView | None:
-    # Import here, so that the other subcommands do not pay for loading the cluster core.
-    from starling.cluster.core.nodes_format import CorruptNodesConf, parse
-    from starling.cluster.node.core.config_versions import RECENT_SUFFIX, newest
-
     try:
         path = nodes_conf(node_dir)
         # Up to release 1.0, a power cut could empty the file. The node then loads this copy too.

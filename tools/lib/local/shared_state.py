@@ -9,6 +9,7 @@ from pathlib import Path
 from starling.cluster.core.data.shared_content import Kind
 from starling.cluster.core.shared.store import decode_file
 from starling.protocol.gossip.fields import MalformedFrame
+lazy from starling.cluster.node.access.change_file import decode
 
 
 def shared_values(nodes_confs: Iterable[Path], directive: str) -> list[str]:
@@ -33,8 +34,6 @@ def command_passwords(nodes_confs: Sequence[Path]) -> list[str]:
     for path in nodes_confs:
         with suppress(OSError, ValueError):
             data = Path(f"{path}.access").read_bytes()
-            from starling.cluster.node.access.change_file import decode  # It is slow to import.
-
             change = decode(data).get((Kind.DIRECTIVE, b"requirepass"))
             found.append(((change and change.value) or b"").decode(errors="surrogateescape"))
     return [*dict.fromkeys(found)]

@@ -11,6 +11,7 @@ from pathlib import Path
 
 from starling.tools.lib.client.tls import tls_context
 from starling.tools.lib.files.durable import make_folder
+lazy from starling.tools.lib.local.certificates import CertificateAuthority
 
 HOSTS = ("127.0.0.1", "::1", "localhost")
 _FOLDER = "tls"
@@ -53,9 +54,6 @@ def tls_files(cluster: Path) -> TlsFiles:
     folder = cluster / _FOLDER
     found = TlsFiles(folder / "ca.crt", folder / "node.crt", folder / "node.key")
     if not found.key.exists():  # It is written last.
-        # Import here, so that only a cluster with TLS pays for loading `cryptography`.
-        from starling.tools.lib.local.certificates import CertificateAuthority
-
         make_folder(folder, 0o700)
         CertificateAuthority(folder, datetime.now(UTC)).issue("node", HOSTS)
     return found

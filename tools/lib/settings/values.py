@@ -13,6 +13,7 @@ from starling.cluster.spec.options import DIRECTIVES
 from starling.tools.lib.console.units import first_few
 from starling.tools.lib.settings.durability import CACHE_SETTINGS
 from starling.tools.lib.settings.state import DIRECTIVE, LIBRARY, USER, is_secret
+lazy from starling.cluster.session.acl.rules import every_command
 
 OTHER_DEFAULTS = {
     "repl-diskless-sync-delay": "5",
@@ -113,8 +114,6 @@ def _permissions(selectors: _Selectors, only_redis_7_0: bool) -> Hashable:
 def _allowed(rules: tuple[str, ...], only_redis_7_0: bool) -> frozenset[str]:
     """Evaluates command rules, because Redis 7.0 lists other rules than it was given."""
     import_module("starling.cluster.commands")  # It is slow to import, and seldom needed.
-    from starling.cluster.session.acl.rules import every_command
-
     labels = {
         spec.name: {"@all", spec.name, spec.name.partition("|")[0], *(f"@{each}" for each in spec.categories)}
         for spec in every_command()

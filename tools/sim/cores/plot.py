@@ -5,6 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from pathlib import Path
 
+lazy from matplotlib.backends.backend_agg import FigureCanvasAgg
+lazy from matplotlib.figure import Figure
+
 from starling.tools.sim.cores.measure import Outcome
 
 
@@ -14,9 +17,6 @@ def save(path: Path, name: str, outcomes: Sequence[Outcome]) -> None:
 
     `name` is the label in the legends.
     """
-    from matplotlib.backends.backend_agg import FigureCanvasAgg
-    from matplotlib.figure import Figure
-
     figure = Figure(figsize=(15, 5), layout="constrained")
     FigureCanvasAgg(figure)
     coverage, traffic, last = figure.subplots(1, 3)
