@@ -355,6 +355,9 @@ class World(Protocol):
     def secret(self, size_bytes: int) -> bytes:
         """Returns cryptographically secure random bytes."""
 
+    def has_input(self) -> bool:
+        """Returns whether a connection or thread waits for the event loop. It costs a system call."""
+
     def call_at(self, when_ms: int, callback: Callable[[], None]) -> Timer:
         """Calls `callback` once now_ms() >= when_ms. Never raises: if there is no memory for a timer, the
         process exits, because the code waiting for that timer would hang.

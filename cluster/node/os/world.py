@@ -226,6 +226,9 @@ class OsWorld:
     def unix_us(self) -> int:
         return time.time_ns() // 1_000
 
+    def has_input(self) -> bool:
+        return bool(self._poller.poll_set.poll(0, 1))
+
     def secret(self, size_bytes: int) -> bytes:
         return secrets.token_bytes(size_bytes)
 

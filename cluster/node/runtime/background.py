@@ -15,6 +15,10 @@ REST_MS = 3
 """The pause between two 1 ms time slices of background work. It limits all background jobs together to 25% of
 the time, like active expiry in Redis.
 """
+PART_NS = 20_000
+"""Waiting input interrupts a time slice of background work, after a part of at least this length. On a busy
+node, the parts grow with the time between them, so that the jobs still get their share.
+"""
 CATCH_UP_NS_MAX = 50_000_000
 """Jobs that clients wait for get as much time as other work has taken since their last slice, up to this.
 With one slice in each iteration of the event loop, slow requests or a slot migration would starve them.
@@ -23,13 +27,13 @@ With one slice in each iteration of the event loop, slow requests or a slot migr
 
 class Background:
     """Runs background jobs, such as active expiry, round-robin in short time slices. A job is an iterator
-    whose steps are short. The `after_slice` callback runs after each slice, to flush the jobs' writes to the
-    AOF.
+    whose steps are short. The `after_slice` callback runs whenever a job pauses, to flush its writes to
+    the AOF.
     """
 
     def __init__(self, world: World, clock: Clock, after_slice: Callable[[], None]) -> None:
-        self._paced = _Queue(world, clock, after_slice, REST_MS)
-        self._awaited = _Queue(world, clock, after_slice, 0)
+        self._paced = _PacedQueue(world, clock, after_slice)
+        self._awaited = _AwaitedQueue(world, clock, after_slice)
 
     def add(self, job: Iterator[object], *, is_awaited: bool = False) -> None:
         """Schedules a job, which runs until its iterator is exhausted. The jobs that clients wait for run
@@ -44,54 +48,86 @@ class Background:
 
 
 class _Queue:
-    def __init__(self, world: World, clock: Clock, after_slice: Callable[[], None], rest_ms: int) -> None:
-        self._rest_ms = rest_ms
+    """Jobs take turns, with one time slice each. Subclasses decide when to run them."""
+
+    def __init__(self, world: World, clock: Clock, after_slice: Callable[[], None]) -> None:
         self._world = world
         self._clock = clock
         self._after_slice = after_slice
         self._jobs: deque[Iterator[object]] = deque()
         self._is_scheduled = False
-        self._scheduled_ns = 0
+        self._due_ns = 0
+        self._left_ns = SLICE_NS
+        """What remains of the first job's time slice."""
 
     def add(self, job: Iterator[object]) -> None:
         self._jobs.append(job)
-        self._schedule(self._world.now_ms())
+        self._schedule(0)
 
     def stop(self) -> None:
         self._jobs.clear()
 
-    def _schedule(self, when_ms: int) -> None:
+    def _schedule(self, rest_ms: int) -> None:
         if not self._is_scheduled:
             self._is_scheduled = True
-            if not self._rest_ms:
-                self._scheduled_ns = self._world.stopwatch_ns()
-            self._world.call_at(when_ms, self._run)
+            # A timer can be a millisecond late without any other work.
+            self._due_ns = self._world.stopwatch_ns() + (rest_ms and rest_ms + 1) * 1_000_000
+            self._world.call_at(self._world.now_ms() + rest_ms, self._run)
 
     def _run(self) -> None:
-        end_ns = 0
-        if not self._rest_ms:
-            now_ns = self._world.stopwatch_ns()
-            end_ns = now_ns + min(now_ns - self._scheduled_ns, CATCH_UP_NS_MAX) - SLICE_NS
+        rest_ms = 0
         try:
-            while self._jobs:
-                self._run_slice()
-                if not end_ns or self._world.stopwatch_ns() >= end_ns:
-                    break
+            if self._jobs:
+                rest_ms = self._work(max(0, self._world.stopwatch_ns() - self._due_ns))
         finally:
             self._is_scheduled = False
             if self._jobs:
-                self._schedule(self._world.now_ms() + self._rest_ms)
+                self._schedule(rest_ms)
 
-    def _run_slice(self) -> None:
+    def _work(self, others_ns: int) -> int:
+        """Runs jobs after other work has delayed them by `others_ns`. Returns how many ms to rest."""
+        raise NotImplementedError
+
+    def _run_job(self, duration_ns: int) -> None:
+        """Continues the first job to the end of its time slice, or until input waits after `duration_ns`."""
         self._clock.refresh()
         job = self._jobs.popleft()  # Removed first, so that a job that raises is not retried.
-        end_ns = self._world.stopwatch_ns() + SLICE_NS
+        left_ns, self._left_ns = self._left_ns, SLICE_NS
+        began_ns = self._world.stopwatch_ns()
         try:
             for _ in job:
-                if self._world.stopwatch_ns() > end_ns:
+                spent_ns = self._world.stopwatch_ns() - began_ns
+                if spent_ns > left_ns:
                     self._jobs.append(job)
+                    break
+                if spent_ns > duration_ns and self._world.has_input():
+                    self._jobs.appendleft(job)
+                    self._left_ns = left_ns - spent_ns
                     break
         except Exception as error:
             self._world.report_error("a background job", error)
         finally:
             self._after_slice()
+
+
+class _AwaitedQueue(_Queue):
+    def _work(self, others_ns: int) -> int:
+        end_ns = self._world.stopwatch_ns() + min(others_ns, CATCH_UP_NS_MAX) - SLICE_NS
+        while self._jobs:
+            self._run_job(SLICE_NS)
+            if self._world.stopwatch_ns() >= end_ns:
+                break
+        return 0
+
+
+class _PacedQueue(_Queue):
+    _others_ns = 0
+    """The time that other work has had during this slice. It counts toward the rest after it."""
+
+    def _work(self, others_ns: int) -> int:
+        self._others_ns += others_ns
+        self._run_job(max(PART_NS, others_ns // REST_MS))
+        if self._left_ns < SLICE_NS:
+            return 0
+        others_ms, self._others_ns = self._others_ns // 1_000_000, 0
+        return max(0, REST_MS - others_ms)

@@ -230,6 +230,9 @@ class Scheduler:
                 return self.simulation.now_us * 1000 + SLICE_NS
         return self.simulation.now_us * 1000
 
+    def has_input(self) -> bool:
+        return False  # No simulated time passes during a callback.
+
     def call_at(self, when_ms: int, callback: Callable[[], None]) -> ScheduledEvent:
         if self._script_readings and isinstance(getattr(callback, "__self__", None), TimeSlicer):
             when_ms += _SCRIPT_SLICE_MS

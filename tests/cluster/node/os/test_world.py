@@ -38,6 +38,15 @@ def test_run_returns_the_exit_code_passed_to_stop() -> None:
     assert world.run() == 3
 
 
+def test_has_input_sees_what_a_thread_has_left_for_the_event_loop(world: OsWorld) -> None:
+    called: list[int] = []
+    assert not world.has_input()
+    world.loop.call_soon_threadsafe(called.append, 1)
+    assert world.has_input() and world.has_input()
+    run_until(world, lambda: bool(called))
+    assert not world.has_input()
+
+
 def test_usage_reports_plausible_memory_and_cpu_figures(world: OsWorld) -> None:
     usage = world.usage()
     assert 1 << 20 < usage.rss_bytes <= peak_resident_bytes() * 1.2
