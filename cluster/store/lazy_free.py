@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
+from itertools import compress
 from sys import getrefcount
 from typing import Final
 
@@ -15,6 +16,7 @@ from starling.cluster.store.keyspace import Keyspace
 from starling.cluster.store.table import Slot
 from starling.cluster.store.values.storage import STEP_ELEMENTS, Freeable, LargeStorage
 from starling.cluster.store.values.stream import Stream
+from starling.protocol.keyslot import SLOTS
 from starling.protocol.value_types import DeclaredValue
 
 LARGE_BLOCK_BYTES = 1024
@@ -118,7 +120,7 @@ def free_database(database: Keyspace, on_freed: Callable[[int], None] = _uncount
     if database.expiry.local is not None:
         yield from _free_slot(database.expiry.local, len(database.expiry.local), _uncounted)
     remaining = database.stored_count()
-    for number in database.filled_slots():
+    for number in compress(range(SLOTS), database._filled):  # Listing them first would take a millisecond.
         count = database.slot_count(number)
         yield from _free_slot(database.slots[number], remaining, on_freed)
         remaining -= count

@@ -62,9 +62,10 @@ def _flush(ctx: Context, databases: Sequence[Keyspace], args: tuple[bytes, ...])
     mode = args[0].upper() if args else b""
     for each in databases:
         count = each.stored_count()
-        old = each.detach_all()
-        if mode == b"ASYNC" or (not mode and ctx.server.options.lazyfree_lazy_user_flush):
-            ctx.server.lazy_free.add_databases([old])
+        if each.may_have_keys():  # Most nodes never use 15 of their 16 databases.
+            old = each.detach_all()
+            if mode == b"ASYNC" or (not mode and ctx.server.options.lazyfree_lazy_user_flush):
+                ctx.server.lazy_free.add_databases([old])
         if each.index == 0:
             drop_after_flush(ctx.server)
         ctx.flushed(each, count)
