@@ -13,18 +13,30 @@ from starling.protocol.resp.types import ErrorReply, Reply
 if TYPE_CHECKING:
     from starling.cluster.scripting.runtime import Calls
 
+_NEW_CALLER = """
+local call = ...
+return function(failed)
+  return function(...)
+    local reply, reason, was_counted = call(...)
+    if reason then reply = failed(reason, was_counted) end
+    return reply
+  end
+end
+"""
+
 
 class Bridge:
-    """Provides the attribute `function`, which Lua calls to execute a command for redis.call().
+    """Provides the attribute `function`, with which Lua creates redis.call() and redis.pcall().
 
-    That function returns the reply, or three values: nil, an error message, and whether INFO errorstats has
-    already counted that error (true for a command's own error reply).
+    It takes a Lua function `failed`, and returns one that executes a command and returns the reply. After an
+    error, that returns `failed(message, was_counted)`. The second argument is whether INFO errorstats has
+    already counted the error (true for a command's own error reply).
     """
 
     def __init__(self, lua: LuaRuntime, calls: Calls) -> None:
         self._table = lua.table_from
         self._calls = calls
-        self.function: Any = self._call
+        self.function: Any = lua.execute(_NEW_CALLER, self._call, name="=[C]")
         self.has_run = False
         """Set by each run(). The runtime resets it, to tell when scripts are idle."""
 

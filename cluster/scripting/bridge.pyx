@@ -56,19 +56,28 @@ cdef enum:
     RESULT_DEPTH_MAX = 10
     RESULT_ITEMS_MAX = 200_000
     BYTES_PER_ITEM = 64
+    FAILED = UPVALUE - 1  # the second upvalue of call()
     COUNT_KB = 3  # the options of lua_gc()
     COUNT_REST = 4
     CACHED_BLOCKS_MAX = 512  # of each size
     CACHED_BYTES_MAX = 1 << 20
 
 cdef enum Ref:  # the values that Bridge keeps in Lua's registry
-    RUN, OUTCOME, ERR, OK, DOUBLE, BIG_NUMBER, VERBATIM_STRING, MAP, SET, ENTER
+    OUTCOME, ERR, OK, DOUBLE, BIG_NUMBER, VERBATIM_STRING, MAP, SET, ENTER
+
+cdef enum:  # the upvalues of enter(), which are the other values that attach() passes
+    NUMBERED = UPVALUE
+    SCRIPT_GLOBALS = UPVALUE - 1
+    KEYS = UPVALUE - 2
+    ARGV = UPVALUE - 3
+    LOCATED = UPVALUE - 4
+    SETTLED = UPVALUE - 5
+    KILLED = UPVALUE - 6
 
 cdef enum Outcome:  # what Bridge._execute() has left in `_reply`
     REPLY, REJECTION, COUNTED_ERROR
 
 cdef struct Request:
-    int run_ref
     double number
     bint is_function
     PyObject* argv
@@ -183,12 +192,12 @@ cdef class Bridge:
         self._runtime = lua
         self._calls = calls
         self._call = calls.call
-        self.function = expose(lua, call, <void*>self)
+        self.function = expose(lua, new_caller, <void*>self)
         self._keep_references = expose(lua, keep_references, <void*>self)
 
     def attach(self, entries, to_reply):
         fields = b"err", b"ok", b"double", b"big_number", b"verbatim_string", b"map", b"set"
-        self._keep_references(entries[b"run"], entries[b"outcome"], *fields)
+        self._keep_references(entries[b"outcome"], *fields, *entries[b"for_run"]())
         self._take_outcome, self._to_reply = entries[b"take_outcome"], to_reply
         self._blocks.allocate = api.getallocf(self._lua, &self._blocks.context)
         api.setallocf(self._lua, allocate, &self._blocks)
@@ -213,7 +222,7 @@ cdef class Bridge:
         for arg in argv:
             if not isinstance(arg, bytes):
                 raise TypeError("expected bytes")
-        cdef Request request = Request(self._refs[<int>RUN], number, is_function, <PyObject*>argv, key_count)
+        cdef Request request = Request(number, is_function, <PyObject*>argv, key_count)
         cdef int top = api.gettop(lua)
         self.has_run, self._budget = True, RESULT_ITEMS_MAX
         try:
@@ -312,26 +321,26 @@ cdef class Bridge:
 
 cdef list arguments(State lua):
     """Returns the arguments of redis.call() as bytes, or None if one has the wrong type."""
-    cdef list argv = []
-    cdef int index, kind
+    cdef int index, kind, count = api.gettop(lua)
+    cdef list argv = [None] * count
     cdef size_t size
     cdef const char* text
     cdef double number
     cdef char[20] written
-    for index in range(1, api.gettop(lua) + 1):
+    for index in range(1, count + 1):
         kind = api.type(lua, index)
         if kind == STRING:
             text = api.tolstring(lua, index, &size)
-            argv.append(argument(index - 1, text, size))
+            argv[index - 1] = argument(index - 1, text, size)
         elif kind != NUMBER:
             return None
         else:
             number = api.tonumber(lua, index)
             if -2.0**62 <= number <= 2.0**62 and number == <long long>number:
                 text = digits(written + sizeof(written), <long long>number)
-                argv.append(PyBytes_FromStringAndSize(text, <const char*>written + sizeof(written) - text))
+                argv[index - 1] = PyBytes_FromStringAndSize(text, <const char*>written + sizeof(written) - text)
             else:
-                argv.append(values.argument_text(number))
+                argv[index - 1] = values.argument_text(number)
     return argv
 
 
@@ -339,11 +348,10 @@ cdef list arguments(State lua):
 
 
 cdef int keep_references(State lua) noexcept:
-    """Stores its arguments and enter() in the registry, in the order of Ref."""
+    """Stores its first arguments and enter() in the registry, in the order of Ref."""
     cdef void* bridge = api.touserdata(lua, UPVALUE)
     cdef int index
-    api.settop(lua, ENTER)
-    api.pushcclosure(lua, enter, 0)
+    api.pushcclosure(lua, enter, api.gettop(lua) - ENTER)
     for index in range(ENTER, -1, -1):
         (<Bridge>bridge)._refs[index] = api.ref(lua, REGISTRY)
     (<Bridge>bridge)._lua = lua
@@ -351,14 +359,31 @@ cdef int keep_references(State lua) noexcept:
 
 
 cdef int enter(State lua) noexcept:
-    """Calls run() of sandbox.lua for a Request."""
+    """Does for a Request what run() of sandbox.lua does."""
     cdef Request* request = <Request*>api.touserdata(lua, 1)
-    api.rawgeti(lua, REGISTRY, request.run_ref)
+    cdef Py_ssize_t end = 3 + request.key_count
+    cdef int handler_at = 2, result_at = 3
+    api.pushvalue(lua, LOCATED)
     api.pushnumber(lua, request.number)
-    api.pushboolean(lua, request.is_function)
+    api.rawget(lua, NUMBERED)
+    if not request.is_function:
+        api.pushvalue(lua, KEYS)
     push_strings(lua, request.argv, 3, request.key_count)
-    push_strings(lua, request.argv, 3 + request.key_count, size_of(request.argv) - 3 - request.key_count)
-    api.call(lua, 4, 2)
+    if not request.is_function:
+        api.rawset(lua, SCRIPT_GLOBALS)
+        api.pushvalue(lua, ARGV)
+    push_strings(lua, request.argv, end, size_of(request.argv) - end)
+    if not request.is_function:
+        api.rawset(lua, SCRIPT_GLOBALS)
+    cdef bint is_good = not api.pcall(lua, 2 * request.is_function, 1, handler_at)
+    api.rawgeti(lua, KILLED, 1)
+    cdef bint is_settled = is_good and not api.toboolean(lua, -1)
+    if not is_settled:
+        api.pushvalue(lua, SETTLED)
+    api.pushboolean(lua, is_good)
+    api.pushvalue(lua, result_at)
+    if not is_settled:
+        api.call(lua, 2, 2)
     return 2
 
 
@@ -374,8 +399,17 @@ cdef inline void push_bytes(State lua, PyObject* text) noexcept:
     api.pushlstring(lua, bytes_text(text), size_of(text))
 
 
+cdef int new_caller(State lua) noexcept:
+    """Implements Bridge.function."""
+    api.settop(lua, 1)
+    api.pushvalue(lua, UPVALUE)
+    api.insert(lua, 1)
+    api.pushcclosure(lua, call, 2)
+    return 1
+
+
 cdef int call(State lua) noexcept:
-    """Implements Bridge.function. The Bridge owns the reply while it is pushed."""
+    """Executes a command. The Bridge owns the reply while it is pushed."""
     cdef void* bridge = api.touserdata(lua, UPVALUE)
     cdef int outcome = (<Bridge>bridge)._execute(lua)
     api.settop(lua, 0)
@@ -387,15 +421,17 @@ cdef int call(State lua) noexcept:
             outcome = REJECTION
         elif not push_converted(lua, <PyObject*>(<Bridge>bridge)._reply, 0):
             api.settop(lua, 0)
-            api.pushnil(lua)
+            api.pushvalue(lua, FAILED)
             api.pushlstring(lua, b"ERR reached lua stack limit", 27)
     if outcome != REPLY:
-        api.pushnil(lua)
+        api.pushvalue(lua, FAILED)
         push_bytes(lua, <PyObject*>(<Bridge>bridge)._reply)
         if outcome == COUNTED_ERROR:
             api.pushboolean(lua, True)
     (<Bridge>bridge)._reply = None
-    return api.gettop(lua)
+    if api.gettop(lua) > 1:
+        api.call(lua, api.gettop(lua) - 1, 1)
+    return 1
 
 
 cdef Py_ssize_t format_score(char* out, double value) noexcept:

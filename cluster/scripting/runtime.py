@@ -164,7 +164,7 @@ class Runtime:
         guarded = self._guarded
         return self._table(
             {
-                b"call": self.bridge.function,
+                b"new_caller": self.bridge.function,
                 b"may_call": guarded(self._may_call),
                 b"log": guarded(self._log),
                 b"set_protocol": guarded(self._set_protocol),

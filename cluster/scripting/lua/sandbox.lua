@@ -18,7 +18,7 @@ local load, loadstring, newproxy, setfenv, setmetatable, tonumber, tostring, typ
 local find, gsub, byte, len, rep, concat = string.find, string.gsub, string.byte, string.len, string.rep, table.concat
 local floor, getinfo, sethook = math.floor, debug.getinfo, debug.sethook
 local create, resume = coroutine.create, coroutine.resume
-local host_call, host_clock, tick = host.call, host.clock, host.tick
+local host_clock, tick = host.clock, host.tick
 local accelerate, entry_level = native.accelerate, native.entry_level
 
 local READ_ONLY = 'Attempt to modify a readonly table'
@@ -240,16 +240,16 @@ end
 
 -- Time slices and SCRIPT KILL
 
-local killed
+local killed = {false} -- the error that stops the script, in a table that bridge.pyx shares
 local wrappers = {} -- our functions that wrap the script; an error raised in them would reach Python
 
 local function hook()
-  local reason = killed or tick()
+  local reason = killed[1] or tick()
   if reason and not wrappers[getinfo(2, 'f').func] then
     -- Raise the error at every instruction from now on, or the script could catch it with pcall and continue.
-    killed = reason
+    killed[1] = reason
     sethook(hook, '', 1)
-    error({err = killed}, 0)
+    error({err = reason}, 0)
   end
 end
 
@@ -260,13 +260,13 @@ native.hook = hook
 local threads = 0
 local function hooked(f)
   local thread = create(f)
-  sethook(thread, hook, '', killed and 1 or HOOK_STEPS)
+  sethook(thread, hook, '', killed[1] and 1 or HOOK_STEPS)
   threads = threads + 1
   if threads % 16 == 0 then hook() end
   return thread
 end
 
--- redis.call: host.call returns the reply, or nil, an error and whether errorstats has already counted it
+-- The redis library
 
 local function raised(reason, ...)
   if reason then error({err = reason}, 0) end
@@ -278,17 +278,12 @@ local REDIS = {
   REPL_NONE = 0, REPL_AOF = 1, REPL_SLAVE = 2, REPL_REPLICA = 2, REPL_ALL = 3,
 }
 
-function REDIS.call(...)
-  local reply, reason, was_counted = host_call(...)
-  if reason then error({err = reason, ignore_error_stats_update = was_counted}, 0) end
-  return reply
+local function error_table(reason, was_counted)
+  return {err = reason, ignore_error_stats_update = was_counted}
 end
 
-function REDIS.pcall(...)
-  local reply, reason, was_counted = host_call(...)
-  if reason then return {err = reason, ignore_error_stats_update = was_counted} end
-  return reply
-end
+REDIS.call = host.new_caller(function(...) error(error_table(...), 0) end)
+REDIS.pcall = host.new_caller(error_table)
 
 function REDIS.acl_check_cmd(...) return raised(host.may_call(...)) end
 function REDIS.log(...) return raised(host.log(tonumber((...)), select(2, ...))) end
@@ -543,10 +538,11 @@ local function settled(good, value)
   if not good and type(value) == 'table' and rawget(value, 'err') == nil then
     -- The error may inherit its text through __index. That runs here, where the hook can still stop it.
     local has_text, text = pcall(error_text, value)
-    value = {err = has_text and text or killed, source = rawget(value, 'source'), line = rawget(value, 'line')}
+    text = has_text and text or killed[1] or nil
+    value = {err = text, source = rawget(value, 'source'), line = rawget(value, 'line')}
   end
-  if killed then
-    killed = nil
+  if killed[1] then
+    killed[1] = false
     sethook(hook, '', HOOK_STEPS)
   end
   return good, value
@@ -572,7 +568,8 @@ local function call_next()
   return f(keys, arguments)
 end
 
--- Runs a script or function. Returns whether it succeeded, and its result or error.
+-- Runs a script or function. Returns whether it succeeded, and its result or error. A change here is also
+-- needed in enter() of bridge.pyx.
 local function run(number, is_function, keys, arguments)
   local f = numbered[number]
   if is_function then
@@ -587,7 +584,12 @@ local function run_and_inspect(...)
   return ended(run(...))
 end
 
--- The compiled build calls run() itself. If it cannot convert the results, it leaves them here for Python.
+-- The compiled build has run() in C, which needs these.
+local function for_run()
+  return numbered, SCRIPT, 'KEYS', 'ARGV', located, settled, killed
+end
+
+-- If it cannot convert the results, it leaves them here for Python.
 local outcome = {false, false}
 
 local function take_outcome()
@@ -631,7 +633,7 @@ for name in next, real do real[name] = nil end
 
 return {
   adopt = adopt, collectgarbage = collectgarbage, inspect_value = inspect_value, load_library = load_library,
-  numbered = numbered, outcome = outcome, run = run, run_and_inspect = run_and_inspect,
+  numbered = numbered, outcome = outcome, for_run = for_run, run_and_inspect = run_and_inspect,
   redis_tables = {script_redis, function_redis, library_redis}, table_slice = table_slice,
   take_outcome = take_outcome,
 }

@@ -93,6 +93,15 @@ def test_short_coroutines_cannot_evade_the_instruction_hook(monkeypatch: pytest.
     assert local.call("EVAL", script, 0) is None
 
 
+def test_a_kill_that_only_a_coroutine_has_seen_does_not_affect_the_next_script(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    local, reasons = Local(), chain([b"ERR enough"], repeat(None))
+    monkeypatch.setattr(local.engine.script_calls, "yield_to_loop", lambda: next(reasons))
+    assert local.call("EVAL", "coroutine.resume(coroutine.create(function() while 1 do end end))", 0) is None
+    assert local.call("EVAL", "for i = 1, 50000 do end return 1", 0) == 1
+
+
 def test_killing_a_script_at_any_instruction_does_not_affect_the_next(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
