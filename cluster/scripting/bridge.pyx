@@ -59,7 +59,7 @@ cdef enum:
     FAILED = UPVALUE - 1  # the second upvalue of call()
     COUNT_KB = 3  # the options of lua_gc()
     COUNT_REST = 4
-    CACHED_BLOCKS_MAX = 512  # of each size
+    CACHED_BLOCKS_MAX = 4096  # of each size
     CACHED_BYTES_MAX = 1 << 20
 
 cdef enum Ref:  # the values that Bridge keeps in Lua's registry
