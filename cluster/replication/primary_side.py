@@ -140,7 +140,10 @@ class PrimarySide:
         surplus = max(0, self._replication.stream_bytes() - self._options.repl_backlog_size)
         for buffered_bytes in self.migration_buffers:
             surplus += buffered_bytes()
-        return surplus + max([0] + [each.unsent_bytes() for each in self.links])
+        largest = 0
+        for link in self.links:
+            largest = max(largest, link.unsent_bytes())
+        return surplus + largest
 
     def tick(self, now_ms: int) -> None:
         """Pings replicas, trims or frees the backlog, and completes WAITs. Called at least once a second."""

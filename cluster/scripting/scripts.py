@@ -108,4 +108,7 @@ class Scripts:
     @property
     def text_bytes(self) -> int:
         """The total size of the cached scripts' source code."""
-        return sum(map(len, self._by_text))
+        total = 0
+        for text in self._by_text:
+            total += len(text)
+        return total

@@ -20,6 +20,11 @@ class InfoText:
     def extend(self, fields: Mapping[str, object]) -> None:
         self._pieces += [f"{name}:{value}\r\n" for name, value in fields.items()]
 
+    def take(self, fields: dict[str, str | int], defaults: Mapping[str, str | int]) -> None:
+        """Adds the fields that `defaults` names, in its order, and removes them from `fields`."""
+        for name, default in defaults.items():
+            self.add(name, fields.pop(name, default))
+
     def fill(self, template: str, values: tuple[object, ...]) -> None:
         """Appends `template % values`. The only conversion is %s."""
         self._pieces.append(template % values)

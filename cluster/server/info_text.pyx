@@ -1,8 +1,10 @@
 # cython: cdivision=True
 """Cython version of info_text.py. It writes integers and ASCII text without creating objects."""
 
+from cpython.dict cimport PyDict_Next
 from cpython.long cimport PyLong_AsLongLongAndOverflow
 from cpython.mem cimport PyMem_Free, PyMem_Realloc
+from cpython.object cimport PyObject
 from cpython.unicode cimport PyUnicode_AsUTF8AndSize
 from libc.math cimport fabs, rint, signbit
 from libc.string cimport memchr, memcpy
@@ -10,6 +12,9 @@ from libc.string cimport memchr, memcpy
 from starling.protocol.resp.primitives cimport digits
 
 cdef extern from "Python.h":
+    ctypedef struct PyLongObject
+    bint PyUnstable_Long_IsCompact(PyLongObject* number)
+    Py_ssize_t PyUnstable_Long_CompactValue(PyLongObject* number)
     bint PyUnicode_IS_COMPACT_ASCII(object text)
     const void* PyUnicode_DATA(object text)
     Py_ssize_t PyUnicode_GET_LENGTH(object text)
@@ -23,17 +28,29 @@ cdef class InfoText:
         PyMem_Free(self._text)
 
     cpdef void section(self, str title):
-        self.fill("\r\n# %s\r\n" if self._size else "# %s\r\n", (title,))
+        if self._size:
+            _append(self, b"\r\n", 2)
+        _append(self, b"# ", 2)
+        _write(self, title)
+        _append(self, b"\r\n", 2)
 
     cpdef int add(self, str name, object value) except -1:
-        _write(self, name)
-        _append(self, b":", 1)
-        _write(self, value)
-        return _append(self, b"\r\n", 2)
+        return _add(self, name, value)
 
     cpdef int extend(self, dict fields) except -1:
-        for name, value in fields.items():
-            self.add(name, value)
+        cdef Py_ssize_t position = 0
+        cdef PyObject* name
+        cdef PyObject* value
+        while PyDict_Next(fields, &position, &name, &value):
+            _add(self, <object>name, <object>value)
+        return 0
+
+    cpdef int take(self, dict fields, dict defaults) except -1:
+        cdef Py_ssize_t position = 0
+        cdef PyObject* name
+        cdef PyObject* default
+        while PyDict_Next(defaults, &position, &name, &default):
+            _add(self, <object>name, fields.pop(<object>name, <object>default))
         return 0
 
     cpdef int fill(self, str template, tuple values) except -1:
@@ -54,12 +71,25 @@ cdef class InfoText:
         return self._text[: self._size] if self._size else b""
 
 
+cdef inline int _add(InfoText out, object name, object value) except -1:
+    _write(out, name)
+    _append(out, b":", 1)
+    _write(out, value)
+    return _append(out, b"\r\n", 2)
+
+
 cdef inline int _write(InfoText out, object value) except -1:
-    """Appends str(value)."""
-    cdef long long small
-    cdef int overflow
+    """Appends str(value). It is short, so that the C compiler inlines it."""
     if type(value) is str and PyUnicode_IS_COMPACT_ASCII(value):
         return _append(out, <const char*>PyUnicode_DATA(value), PyUnicode_GET_LENGTH(value))
+    if type(value) is int and PyUnstable_Long_IsCompact(<PyLongObject*>value):
+        return _write_number(out, PyUnstable_Long_CompactValue(<PyLongObject*>value))
+    return _write_other(out, value)
+
+
+cdef int _write_other(InfoText out, object value) except -1:
+    cdef long long small
+    cdef int overflow
     if type(value) is int:
         small = PyLong_AsLongLongAndOverflow(value, &overflow)
         if not overflow:

@@ -146,19 +146,20 @@ class Scripting:
         """
         lua_bytes = self._runtime.memory_bytes if self._runtime is not None else 0
         libraries, functions, code_bytes = self.libraries.by_name, 0, 0
+        text_bytes = self.scripts.text_bytes
         for library in libraries.values():
             functions, code_bytes = functions + len(library.functions), code_bytes + len(library.code)
         return {
             "used_memory_lua": lua_bytes,
             "used_memory_vm_eval": lua_bytes,
-            "used_memory_scripts_eval": self.scripts.text_bytes,
+            "used_memory_scripts_eval": text_bytes,
             "number_of_cached_scripts": self.scripts.count,
             "number_of_functions": functions,
             "number_of_libraries": len(libraries),
             "used_memory_vm_functions": 0,
             "used_memory_vm_total": lua_bytes,
             "used_memory_functions": code_bytes,
-            "used_memory_scripts": self.scripts.text_bytes + code_bytes,
+            "used_memory_scripts": text_bytes + code_bytes,
         }
 
     def runtime(self) -> Runtime:

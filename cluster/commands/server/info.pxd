@@ -11,7 +11,6 @@ from starling.cluster.store.keyspace cimport Keyspace
 
 ctypedef long long int64
 
-cdef _take(InfoText out, dict hosted, dict defaults)
 @cython.locals(hosted=dict, now_ms=int64, up_s=int64)
 cdef _server(Context ctx, InfoText out)
 cdef _listeners(InfoText out, object options)

@@ -34,12 +34,6 @@ _FIELD_NAME_ESCAPES = str.maketrans("#:\r\n", "____")
 """Replaces the characters that would break the INFO format if they appeared in a field name."""
 
 
-def _take(out: InfoText, hosted: Fields, defaults: Fields) -> None:
-    """Writes some of the host's fields where Redis has them. Those left in `hosted` end the section."""
-    for name, default in defaults.items():
-        out.add(name, hosted.pop(name, default))
-
-
 def _server(ctx: Context, out: InfoText) -> None:
     server, host = ctx.server, ctx.server.host
     hosted, now_ms = host.info_fields("server"), ctx.clock.monotonic_ms()
@@ -235,11 +229,11 @@ _AOF: Fields = {
 
 def _persistence(ctx: Context, out: InfoText) -> None:
     hosted = ctx.server.host.info_fields("persistence")
-    _take(out, hosted, _PERSISTENCE)
+    out.take(hosted, _PERSISTENCE)
     for name in list(hosted):
         if name.startswith("rdb_"):
             out.add(name, hosted.pop(name))
-    _take(out, hosted, _AOF)
+    out.take(hosted, _AOF)
     out.extend(hosted)
 
 
@@ -256,7 +250,7 @@ def _stats(ctx: Context, out: InfoText, usage: Usage) -> None:
     out.add("total_connections_received", statistics.connections)
     out.add("total_commands_processed", statistics.calls)
     out.add("instantaneous_ops_per_sec", rates.ops_per_second)
-    _take(out, hosted, _NET)
+    out.take(hosted, _NET)
     out.add("rejected_connections", hosted.pop("rejected_connections", 0))
     out.add("sync_full", server.primary_side.full_syncs)
     out.add("sync_partial_ok", server.primary_side.partial_syncs)
@@ -280,14 +274,14 @@ def _stats(ctx: Context, out: InfoText, usage: Usage) -> None:
     out.add("total_forks", usage.forks)
     out.add("migrate_cached_sockets", hosted.pop("migrate_cached_sockets", 0))
     out.add("slave_expires_tracked_keys", local_expiries)
-    _take(out, hosted, _DEFRAG)
+    out.take(hosted, _DEFRAG)
     out.add("tracking_total_keys", server.tracking.key_count)
     out.add("tracking_total_items", server.tracking.item_count)
     out.add("tracking_total_prefixes", server.tracking.prefix_count)
     out.add("unexpected_error_replies", statistics.unexpected_errors)
     out.add("total_error_replies", statistics.error_count)
     out.add("dump_payload_sanitizations", statistics.validated_payloads)
-    _take(out, hosted, _IO)
+    out.take(hosted, _IO)
     out.add("eventloop_cycles", loop.cycles)
     out.add("eventloop_duration_sum", loop.total_ns // 1000)
     out.add("eventloop_duration_cmd_sum", loop.command_ns // 1000)
@@ -345,7 +339,7 @@ def _replication(ctx: Context, out: InfoText) -> None:
         out.add("write_acks", server.core.settings.required_replicas or "auto")
         out.add("write_acks_status", "noreplicas" if server.lacks_in_sync_replicas else "ok")
     out.extend(server.primary_side.archive.info_fields(ctx.clock.monotonic_ms()))
-    if streams := sum(bool(each.archive_id) for each in server.primary_side.links):
+    if streams := len([each for each in server.primary_side.links if each.archive_id]):
         out.add("archive_streams", streams)
 
 

@@ -106,13 +106,12 @@ class NodeInfo:
             if self.cluster is not None and (obstacle := self.cluster.core.failover_obstacle):
                 lags["cluster_failover_blocked"] = obstacle.value
             return (self.cluster.bus.stats.info_fields() if self.cluster is not None else {}) | lags
-        return {
-            **self.clients.traffic.info_fields(),
-            **self.defrag.stats_fields(),
-            "rejected_connections": self.clients.refused,
-            "background_errors": self.errors.count,
-            "migrate_cached_sockets": self.transfers.cached_count,
-            "client_query_buffer_limit_disconnections": self.clients.closed_for_input,
-            "client_output_buffer_limit_disconnections": self.clients.closed_for_output,
-            **wait_fields(self.clients.write_acks.copies, self.world.now_ms()),
-        }
+        fields = self.clients.traffic.info_fields()
+        fields |= self.defrag.stats_fields()
+        fields["rejected_connections"] = self.clients.refused
+        fields["background_errors"] = self.errors.count
+        fields["migrate_cached_sockets"] = self.transfers.cached_count
+        fields["client_query_buffer_limit_disconnections"] = self.clients.closed_for_input
+        fields["client_output_buffer_limit_disconnections"] = self.clients.closed_for_output
+        fields |= wait_fields(self.clients.write_acks.copies, self.world.now_ms())
+        return fields

@@ -12,14 +12,14 @@ _SHOWN_MS = 5000
 
 
 def wait_fields(copies: SlowCopies, now_ms: int) -> dict[str, str | int]:
-    waits = copies.waits.items()
-    recent = {
-        copy: each.longest_ms(now_ms) if each.awaited >= 0 or now_ms - each.recent_at_ms < _SHOWN_MS else 0
-        for copy, each in waits
-    }
+    recent, totals = [], []
+    for copy, each in copies.waits.items():
+        is_shown = each.awaited >= 0 or now_ms - each.recent_at_ms < _SHOWN_MS
+        recent.append(f"{copy}={each.longest_ms(now_ms) if is_shown else 0}")
+        totals.append(f"{copy}={each.total_ms}")
     return {
-        "write_waits_ms": ",".join(f"{copy}={wait_ms}" for copy, wait_ms in recent.items()),
-        "total_write_waits_ms": ",".join(f"{copy}={each.total_ms}" for copy, each in waits),
+        "write_waits_ms": ",".join(recent),
+        "total_write_waits_ms": ",".join(totals),
         "slow_copies": " ".join(sorted(copies.suspects())),
     }
 

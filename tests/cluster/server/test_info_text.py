@@ -56,3 +56,10 @@ def test_decimals_are_rounded_as_printf_does(decimals: int) -> None:
     values = [0.0, -0.0, -1.5, 0.125, 2.675, 0.9999999, 1e300, float("inf"), float("nan")]
     values += [random.randrange(10 ** random.randrange(18)) / 10 ** random.randrange(9) for _ in range(5000)]
     assert [fixed(value, decimals) for value in values] == [f"{value:.{decimals}f}" for value in values]
+
+
+def test_taken_fields_have_the_order_of_their_defaults() -> None:
+    for out in (InfoText(), PURE()):
+        fields = {"c": 1 << 40, "other": 1, "a": "x"}
+        out.take(fields, {"a": 0, "b": -1, "c": 0})
+        assert (out.encoded(), fields) == (b"a:x\r\nb:-1\r\nc:1099511627776\r\n", {"other": 1})

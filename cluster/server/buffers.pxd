@@ -1,0 +1,2 @@
+cpdef allowance_bytes(maxmemory)
+cpdef with_slack(size_bytes, maxmemory)
