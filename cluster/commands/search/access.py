@@ -57,7 +57,8 @@ def find_index(ctx: Context, name: bytes, missing: bytes) -> Index:
     index = ctx.server.search.find(name)
     if index is None:
         raise CommandError(missing)
-    check_access(ctx, index.schema)
+    if ctx.client.restricted_user is not None:
+        check_access(ctx, index.schema)
     return index
 
 

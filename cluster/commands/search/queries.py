@@ -43,6 +43,10 @@ def _results() -> ModuleType:
 )
 def ft_search(ctx: Context, name: bytes, query: bytes, *args: bytes) -> Reply:
     """Returns the documents of an index that match a query."""
+    return _search(ctx, name, query, args)
+
+
+def _search(ctx: Context, name: bytes, query: bytes, args: tuple[bytes, ...]) -> Reply:
     missing, args = name + b": no such index", with_settings(ctx, args)
     if ctx.server.is_sharded:
         if share := share_of(ctx):
@@ -51,7 +55,7 @@ def ft_search(ctx: Context, name: bytes, query: bytes, *args: bytes) -> Reply:
         return fan_out(ctx, partial(_gather_page, ctx.session.protocol), _timeout_ms(args), argv)
     index = find_index(ctx, name, missing)
     results = _results()
-    request = results.SearchRequest(index.schema, query, list(args))
+    request = results.parse(index.schema, query, list(args))
     work = partial(results.search, request, ctx.session.protocol, ctx.encodes_replies)
     return run_query(ctx, index, work, request.options.timeout_ms)
 
@@ -61,6 +65,10 @@ def ft_search(ctx: Context, name: bytes, query: bytes, *args: bytes) -> Reply:
 )
 def ft_tagvals(ctx: Context, name: bytes, field: bytes) -> Reply:
     """Returns the distinct tags of a TAG field."""
+    return _tag_values(ctx, name, field)
+
+
+def _tag_values(ctx: Context, name: bytes, field: bytes) -> Reply:
     missing = b"Unknown Index name"
     if ctx.server.is_sharded:
         if share := share_of(ctx):
@@ -72,7 +80,7 @@ def ft_tagvals(ctx: Context, name: bytes, field: bytes) -> Reply:
 
 def _prepare_part(ctx: Context, task: bytes, index: Index) -> Prepared:
     results = _results()
-    request = results.SearchRequest(index.schema, ctx.argv[2], ctx.argv[3:])
+    request = results.parse(index.schema, ctx.argv[2], ctx.argv[3:])
     work = partial(results.search_part, request, ctx.session.protocol, task)
     return Prepared(work, request.options.timeout_ms, results.scored_tree(request))
 

@@ -29,6 +29,7 @@ from starling.cluster.search.query.tree import And, Nearest, Node
 from starling.cluster.search.ranking.counting import needs_statistics
 from starling.cluster.search.ranking.scorers import scored_kinds
 from starling.cluster.search.ranking.scoring import Ranking
+from starling.cluster.search.schema import Schema
 from starling.cluster.search.steps import Steps, sorted_in_steps
 from starling.cluster.spec.errors import CommandError
 from starling.protocol.resp.builder import new_builder
@@ -54,6 +55,10 @@ _ID, _SCORE, _PAYLOAD, _SORT_KEY, _CONTENT, _VALUES = map(
 _ATTRIBUTES, _TOTAL, _FORMAT, _STRING, _RESULTS, _WARNING = map(
     Status, b"attributes total_results format STRING results warning".split()
 )
+
+
+def parse(schema: Schema, query: bytes, args: list[bytes]) -> SearchRequest:
+    return SearchRequest(schema, query, args)
 
 
 def search(request: SearchRequest, protocol: int, is_encoded: bool, snapshot: Snapshot) -> Steps[Reply]:
@@ -173,11 +178,10 @@ def tag_values(name: bytes, snapshot: Snapshot) -> Steps[Reply]:
     found = SetReply()
     if isinstance(index, TagIndex):
         for tags in index.terms.words.batches():
-            found += [
-                index.shown(tag) for tag in tags if index.terms.postings.get(tag).intersect(snapshot.live)
-            ]
+            found += index.shown_among(tags, snapshot.live)
             check_tags(len(found))
-            yield
+            if snapshot.budget.should_yield(len(tags) + 1):
+                yield
         if index.spellings:
             found = SetReply((yield from sorted_in_steps(found)))
     return found
@@ -236,8 +240,7 @@ def _content_reader(
     whole = whole_reader(snapshot, dialect) if returned is None else None
     if whole and request.sort_by is None and not found.distances:
         if is_encoded and not snapshot.schema.is_json:
-            value_of = snapshot.value
-            return lambda id_: _encoded_hash(value_of(id_), protocol)
+            return lambda id_: _encoded_hash(snapshot.value(id_), protocol)
         return whole
     leading = [*found.distances] if request.sort_by is None else [*found.distances, request.sort_by]
     sources = {name: name for name in leading if returned is None or name in returned} | (returned or {})

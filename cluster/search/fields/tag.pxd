@@ -14,3 +14,5 @@ cdef class TagIndex(FieldIndex):
     cdef bint _folds, _keeps_empty
 
     cdef list _split(self, bytes value)
+    cpdef shown(self, object tag)
+    cpdef list shown_among(self, list tags, object ids)

@@ -90,6 +90,10 @@ class TagIndex(FieldIndex):
         """Folding can change letters, such as a sharp s, that lower case keeps."""
         return lowered(self.spellings[tag]) if tag in self.spellings else tag
 
+    def shown_among(self, tags: list[bytes], ids: BitMap) -> list[bytes]:
+        """Applies shown() to those of the tags that any of these documents has."""
+        return [self.shown(tag) for tag in tags if self.terms.postings.has_any(tag, ids)]
+
     def match(self, node: Tags) -> Steps[BitMap]:
         tags: list[bytes] = []
         expanded = None

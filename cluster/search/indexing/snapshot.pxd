@@ -12,6 +12,7 @@ cdef class Snapshot:
     cdef readonly Budget budget
     cdef public object live, matches, needed, statistics
     cdef readonly list keys, unbuilt
+    cdef object _value_type
     cdef Contents _contents
     cdef Keyspace _database
     cdef list _held, _extractors

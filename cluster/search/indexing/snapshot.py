@@ -49,6 +49,7 @@ class Snapshot:
         self.statistics: Any = None
         """The Statistics of all shards, which the scorers then use instead of this snapshot's."""
         self._extractors: list[Callable[[Stored], object]] = []
+        self._value_type = Document if self.schema.is_json else Hash
         self._now_ms = database.clock.now_ms
         self._kept: dict[bytes, tuple[int, Stored]] = {}
         """The id of each changed key, and its old value or a pair of extractors and the digest of theirs."""
@@ -81,13 +82,14 @@ class Snapshot:
     def value(self, id_: int) -> Stored:
         """Returns a document for one of the readers. It must not be changed, or used after a yield."""
         key = self.keys[id_]
-        kept = self._kept[key][1] if key in self._kept else None
+        kept = self._kept[key][1] if self._kept and key in self._kept else None
         if kept is not None and type(kept) is not tuple:
             return self._unexpired(kept)
         entry = self._database.stored(key)
-        if entry is None or not isinstance(entry.value, Document if self.schema.is_json else Hash):
+        value = None if entry is None else entry.value
+        if not isinstance(value, self._value_type):
             raise CommandError(_CHANGED)
-        value = self._unexpired(entry.value)
+        value = self._unexpired(value)
         if kept is not None and _digest(kept[0], value) != kept[1]:
             raise CommandError(_CHANGED)
         return value

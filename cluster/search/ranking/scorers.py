@@ -13,7 +13,7 @@ _SINGLE = Struct("f")
 
 def single(number: float) -> float:
     """Rounds to single precision, in which Redis keeps its constants and a document's score."""
-    return float(_SINGLE.unpack(_SINGLE.pack(number))[0])
+    return 1.0 if number == 1 else float(_SINGLE.unpack(_SINGLE.pack(number))[0])
 
 
 _K1 = single(1.2)

@@ -70,7 +70,10 @@ class Ranking:
         factor = 1.0 if self._scorer.takes_best else single(self._snapshot.schema.score)
         if self._is_constant:
             return array("d", [0.0 if self._name == "HAMMING" else factor]) * len(ids)
-        block, scores = _Block(ids, self._corpus.lengths, self._scorer), _ZERO * len(ids)
+        scores = _ZERO * len(ids)
+        if not self._root.weight > 0:  # Such as a range, which adds nothing.
+            return scores
+        block = _Block(ids, self._corpus.lengths, self._scorer)
         yield from self._add(self._root, block, ids, factor, scores)
         at = 0
         while self._scorer.reads_positions and (at := self._normalize(block, scores, at)) < len(ids):

@@ -18,7 +18,8 @@ _ENTRY_BYTES = 50
 _ARRAY_BYTES = 40
 _BITMAP_BYTES = 240
 
-_packed = Struct("I").pack
+_packed, _unpacked = Struct("I").pack, Struct("I").unpack_from
+_NOTHING = None, BitMap()
 
 
 class Postings:
@@ -30,6 +31,8 @@ class Postings:
     def __init__(self) -> None:
         self.by_word: dict[bytes, Any] = {}
         self._bytes = self.bitmap_bytes = self.records = 0
+        self._converted: tuple[Any, BitMap] = _NOTHING
+        """The last bare id or array that get() has converted, and the result. Scores need it again."""
 
     def add(self, word: bytes, id_: int) -> None:
         """The document must not have the word yet."""
@@ -46,7 +49,7 @@ class Postings:
             self.by_word[word] = ids + _packed(id_)
             self._bytes += 4
             if len(ids) >= 4 * _MAX_ARRAY_IDS:
-                self._replace(word, self.get(word))
+                self._replace(word, _bitmap(self.by_word[word]))
         self.records += 1
 
     def _replace(self, word: bytes, ids: Any) -> None:
@@ -66,7 +69,15 @@ class Postings:
         ids = self.by_word.get(word)
         if type(ids) is BitMap:
             return ids
-        return bitmap_of((ids,) if type(ids) is int else array("I", ids or b""))
+        if ids is not self._converted[0]:
+            self._converted = ids, _bitmap(ids)
+        return self._converted[1]
+
+    def has_any(self, word: bytes, among: BitMap) -> bool:
+        """Returns whether any of these documents has a word, which must be known. Its first usually does."""
+        ids = self.by_word[word]
+        first = ids.min() if type(ids) is BitMap else ids if type(ids) is int else _unpacked(ids)[0]
+        return first in among or self.get(word).intersect(among)
 
     def any_of(self, words: list[bytes]) -> BitMap:
         """Like get(), for the documents with any of the words."""
@@ -99,6 +110,10 @@ class Postings:
 
     def memory_bytes(self) -> int:
         return self._bytes + self.bitmap_bytes + _ENTRY_BYTES * len(self.by_word)
+
+
+def _bitmap(ids: int | bytes | None) -> BitMap:
+    return bitmap_of((ids,) if isinstance(ids, int) else array("I", ids or b""))
 
 
 def shrunk(table: dict[bytes, _T]) -> dict[bytes, _T]:

@@ -97,3 +97,16 @@ def test_a_limit_gives_an_error(monkeypatch, pattern):
     monkeypatch.setattr(terms_module, "MAX_EXPANSIONS", 2)
     with pytest.raises(CommandError, match=r"at most|more than 2 words"):
         finish(terms_of([b"a1", b"a2", b"a3"]).expand(pattern))
+
+
+def test_postings_that_were_just_read_show_each_change():
+    postings = Terms().postings
+    for id_ in range(100):
+        before = postings.get(b"word")
+        postings.add(b"word", id_)
+        assert postings.get(b"word") == BitMap(range(id_ + 1))
+        assert len(before) == id_ or before is postings.by_word[b"word"]
+        assert postings.has_any(b"word", BitMap([id_])) and not postings.has_any(b"word", BitMap([id_ + 1]))
+    for id_ in range(100):
+        postings.sweep(b"word", BitMap([id_]))
+        assert postings.get(b"word") == BitMap(range(id_ + 1, 100))

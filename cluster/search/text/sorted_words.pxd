@@ -1,0 +1,6 @@
+cimport cython
+
+
+@cython.final
+cdef class SortedWords:
+    cdef readonly list _pages, _starts
