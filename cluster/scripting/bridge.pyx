@@ -28,6 +28,9 @@ cdef extern from "<dlfcn.h>" nogil:
     void* dlopen(const char* path, int flags)
     void* dlsym(void* library, const char* name)
 
+cdef extern from *:
+    void __builtin_prefetch(const void* address)
+
 cdef extern from "Python.h":
     # Versions that take borrowed pointers, so that Cython adds no reference that a longjmp would leak.
     PyObject* Py_True
@@ -168,6 +171,7 @@ cdef void* allocate(void* context, void* block, size_t old_size, size_t size) no
         if size <= CACHED_SIZE_MAX and cache.first[size] != NULL:
             block = cache.first[size]
             cache.first[size] = (<void**>block)[0]
+            __builtin_prefetch(cache.first[size])  # It was freed up to a collection cycle ago.
             cache.count[size] -= 1
             cache.total_bytes -= size
         if block != NULL or size == 0:
