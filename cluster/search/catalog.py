@@ -2,12 +2,21 @@
 
 from __future__ import annotations
 
+__lazy_modules__ = [
+    "starling.cluster.search.definitions",
+    "starling.cluster.search.indexing.index",
+    "starling.cluster.search.indexing.unindexed",
+]
+
 from collections.abc import Iterator, Sequence
 from itertools import chain
 from typing import TYPE_CHECKING, NamedTuple
 
+from starling.cluster.search.definitions import altered_schema, parse_schema
 from starling.cluster.search.indexing.builds import Builds
 from starling.cluster.search.indexing.environment import Environment
+from starling.cluster.search.indexing.index import Index
+from starling.cluster.search.indexing.unindexed import unindexed
 from starling.cluster.spec.errors import CommandError
 from starling.cluster.store.observer import KeyObserver
 from starling.cluster.store.slot_tables import END_OF_TIME_MS
@@ -15,7 +24,6 @@ from starling.cluster.store.table import Slot
 from starling.protocol.search_definitions import NO_STAMP, Definitions, Stamp
 
 if TYPE_CHECKING:
-    from starling.cluster.search.indexing.index import Index
     from starling.cluster.search.indexing.unindexed import Unindexed
     from starling.cluster.search.schema import Schema
 
@@ -83,8 +91,6 @@ class Catalog(KeyObserver):
 
     def unindexed(self) -> Iterator[tuple[Index, Unindexed]]:
         for index in self.indexes.values():
-            from starling.cluster.search.indexing.unindexed import unindexed
-
             if found := unindexed(index, self._environment.database):
                 yield index, found
 
@@ -104,8 +110,6 @@ class Catalog(KeyObserver):
 
     def create(self, schema: Schema, args: Sequence[bytes]) -> None:
         """Adds an index with a new name. `args` are those that the schema was parsed from."""
-        from starling.cluster.search.indexing.index import Index
-
         index = self.indexes[schema.name] = Index(schema, self._environment, self._active, self.builds)
         self._definitions = None
         self._requests[schema.name] = [[b"FT.CREATE", schema.name, *args]]
@@ -161,8 +165,6 @@ class Catalog(KeyObserver):
 
     def schema_of(self, requests: list[list[bytes]]) -> Schema:
         """Takes the requests of one index, which this node need not have."""
-        from starling.cluster.search.definitions import altered_schema, parse_schema
-
         _, name, *args = requests[0]
         if self._requests.get(name) == requests:
             return self.indexes[name].schema
@@ -194,8 +196,6 @@ class Catalog(KeyObserver):
             raise errors[0]
 
     def _apply(self, request: Sequence[bytes]) -> None:
-        from starling.cluster.search.definitions import altered_schema, parse_schema
-
         match request:
             case [b"FT.CREATE", name, *args] if name not in self.indexes:
                 self.create(parse_schema(name, args), args)

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+__lazy_modules__ = ["starling.cluster.search.filters"]
+
 import math
 import re
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any
 
+from starling.cluster.search.filters import compile_filter, parenthesized
 from starling.cluster.search.schema import INDEX_FLAGS, Field, Schema, VectorOptions
 from starling.cluster.search.words import LANGUAGES, lowered
 from starling.cluster.spec.errors import QUOTED_BYTES_MAX, CommandError
@@ -146,8 +149,6 @@ def parse_schema(name: bytes, arguments: Sequence[bytes]) -> Schema:
     schema = _with_fields(schema, args)
     if expression is None:
         return schema
-    from starling.cluster.search.filters import compile_filter  # The tools rarely need its libraries.
-
     return replace(schema, filter=compile_filter(expression, schema))
 
 
@@ -162,8 +163,6 @@ def stored_arguments(arguments: Sequence[bytes]) -> list[bytes]:
         else:
             _with_option(Schema(b"", is_json=False, fields=()), args)
     if at is not None:
-        from starling.cluster.search.filters import parenthesized
-
         stored[at] = parenthesized(stored[at])
     return stored
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+__lazy_modules__ = ["starling.cluster.search.aggregation.replies"]
+
 from collections.abc import Callable
 from contextlib import closing, suppress
 from functools import partial
@@ -14,6 +16,7 @@ from starling.cluster.commands.search.shards.fan_out import FanOut, fan_out
 from starling.cluster.commands.search.shards.share import share_of
 from starling.cluster.commands.search.slices import Calls, run_steps
 from starling.cluster.search.aggregation.cursors import Cursor, Result
+from starling.cluster.search.aggregation.replies import take_reply
 from starling.cluster.server.context import Context
 from starling.cluster.spec.errors import QUOTED_BYTES_MAX, CommandError
 from starling.protocol.resp.types import Reply
@@ -47,8 +50,6 @@ def _answer(
 ) -> Calls[Reply]:
     with closing(aggregation.budget) as budget:
         result, request = (yield from aggregation.rows(source)), aggregation.request
-        from starling.cluster.search.aggregation.replies import take_reply
-
         most = ctx.server.options.search_max_aggregate_results
         request.check_limits(most)
         count = request.cursor_count or min(len(result.rows), most)

@@ -5,6 +5,14 @@ It imports late, because a node without an index does not need those modules.
 
 from __future__ import annotations
 
+__lazy_modules__ = [
+    "starling.cluster.search.aggregation.pipeline",
+    "starling.cluster.search.aggregation.request",
+    "starling.cluster.search.aggregation.sharded",
+    "starling.cluster.search.query.parser",
+    "starling.cluster.search.ranking.counting",
+]
+
 from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
@@ -17,7 +25,12 @@ from starling.cluster.commands.search.shards.fan_out import FanOut
 from starling.cluster.commands.search.shards.share import Prepared
 from starling.cluster.commands.search.slices import Calls
 from starling.cluster.search.aggregation.cursors import Batch, Result
+from starling.cluster.search.aggregation.pipeline import LocalPipeline
+from starling.cluster.search.aggregation.request import parse_request
+from starling.cluster.search.aggregation.sharded import MergingPipeline, ShardPipeline
 from starling.cluster.search.budget import Budget
+from starling.cluster.search.query.parser import parse_query
+from starling.cluster.search.ranking.counting import needs_statistics
 from starling.cluster.server.context import Context
 from starling.cluster.spec.errors import CommandError
 
@@ -42,14 +55,9 @@ class Aggregation:
 
     @cached_property
     def request(self) -> Request:
-        from starling.cluster.search.aggregation.request import parse_request
-
         return parse_request(self.argv[3:])
 
     def prepare(self, task: bytes, index: Index) -> Prepared:
-        from starling.cluster.search.query.parser import parse_query
-        from starling.cluster.search.ranking.counting import needs_statistics
-
         options, scored = self.request.options, None
         if self.request.adds_scores:
             tree = parse_query(self.argv[2], index.schema, options)
@@ -57,8 +65,6 @@ class Aggregation:
         return Prepared(partial(self.part, task), options.timeout_ms, scored)
 
     def part(self, task: bytes, snapshot: Snapshot) -> Steps[list[bytes]]:
-        from starling.cluster.search.aggregation.sharded import ShardPipeline
-
         batch = None
         if task:
             matches, size_bytes, has_key = _TASK.unpack_from(task)
@@ -92,8 +98,6 @@ class Aggregation:
                 return result
 
     def _local(self, reader: IndexReader, batch: Batch | None) -> Calls[Result]:
-        from starling.cluster.search.aggregation.pipeline import LocalPipeline
-
         return reader.run(
             lambda snapshot: LocalPipeline(snapshot, self.request, self._rng, batch).run(self.argv[2])
         )
@@ -102,8 +106,6 @@ class Aggregation:
         after = None if batch is None else batch.after
         task = b"" if batch is None else _TASK.pack(batch.matches, batch.size_bytes, after is not None)
         parts = yield from shards.gather(task + (after or b""))
-        from starling.cluster.search.aggregation.sharded import MergingPipeline
-
         pipeline = MergingPipeline(shards.schema(), self.request, shards.budget, self._rng)
         result = yield from pipeline.run([part.chunks for part in parts])
         shards.budget.close()

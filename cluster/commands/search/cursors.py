@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+__lazy_modules__ = ["starling.cluster.search.aggregation.replies"]
+
 from contextlib import closing
 from functools import partial
 from typing import Final
@@ -13,6 +15,7 @@ from starling.cluster.commands.search.shards.fan_out import FanOut, fan_out
 from starling.cluster.commands.search.shards.share import refuse_nested
 from starling.cluster.commands.search.slices import INTERRUPTED, POSTPONE, Calls, can_wait, run_steps
 from starling.cluster.search.aggregation.cursors import Cursor
+from starling.cluster.search.aggregation.replies import take_reply
 from starling.cluster.search.budget import Budget
 from starling.cluster.server.context import Context
 from starling.cluster.spec.command import container
@@ -121,8 +124,6 @@ def _await_acks(ctx: Context, id_: int, cursor: Cursor) -> Calls[None]:
 
 
 def _read(ctx: Context, id_: int, cursor: Cursor, encodes: bool) -> Calls[Reply]:
-    from starling.cluster.search.aggregation.replies import take_reply
-
     queries = ctx.server.queries
     yield from _await_acks(ctx, id_, cursor)
     # This reply waits for no later acks, so it must not reveal a deletion that may yet be lost.

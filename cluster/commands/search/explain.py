@@ -2,6 +2,12 @@
 
 from __future__ import annotations
 
+__lazy_modules__ = [
+    "starling.cluster.search.aggregation.request",
+    "starling.cluster.search.collecting.request",
+    "starling.cluster.search.explaining",
+]
+
 from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING
@@ -11,6 +17,9 @@ from starling.cluster.commands.search.settings import with_settings
 from starling.cluster.commands.search.shards.fan_out import FanOut, fan_out
 from starling.cluster.commands.search.shards.share import share_of
 from starling.cluster.commands.search.slices import Calls, run_steps
+from starling.cluster.search.aggregation.request import parse_request
+from starling.cluster.search.collecting.request import SearchRequest
+from starling.cluster.search.explaining import explain
 from starling.cluster.server.context import Context
 from starling.cluster.spec.errors import QUOTED_BYTES_MAX, CommandError
 from starling.protocol.resp.types import Reply, Status
@@ -43,10 +52,6 @@ def _explain(
     missing, args = b"%b: no such index" % name[:QUOTED_BYTES_MAX], with_settings(ctx, args)
 
     def answer(schema: Schema) -> Calls[Reply]:
-        from starling.cluster.search.aggregation.request import parse_request
-        from starling.cluster.search.collecting.request import SearchRequest
-        from starling.cluster.search.explaining import explain
-
         try:  # The options can be those of either command.
             options = parse_request([*args]).options
         except CommandError:

@@ -5,6 +5,8 @@ As in Redis, they are propagated in forms that do nothing if their work is alrea
 
 from __future__ import annotations
 
+__lazy_modules__ = ["starling.cluster.search.definitions"]
+
 from collections.abc import Callable, Sequence
 from functools import partial, wraps
 from typing import TYPE_CHECKING, Any
@@ -16,6 +18,7 @@ from starling.cluster.commands.search.access import (
 )
 from starling.cluster.commands.search.deletion import delete_documents
 from starling.cluster.commands.search.shards.changes import change_everywhere
+from starling.cluster.search.definitions import altered_schema, parse_schema, stored_arguments
 from starling.cluster.server.context import Context
 from starling.cluster.server.index_definitions import adopt_propagated
 from starling.cluster.session.session import Kind
@@ -96,8 +99,6 @@ def create(ctx: Context, name: bytes, *args: bytes) -> Reply:
 
 
 def _create(ctx: Context, name: bytes, args: list[bytes], *, is_stored: bool) -> Reply:
-    from starling.cluster.search.definitions import parse_schema, stored_arguments
-
     if ctx.db.index:
         ctx.server.shard_log.add(SEARCH_DATABASE, ctx.session.last_command, ctx.client, [])
         raise CommandError("Cannot create index on db != 0")
@@ -132,8 +133,6 @@ def alter_if_new(ctx: Context, name: bytes, *args: bytes) -> Reply:
 
 
 def _alter(ctx: Context, name: bytes, args: Sequence[bytes], *, if_new: bool) -> Reply:
-    from starling.cluster.search.definitions import altered_schema
-
     index = find_index(ctx, name, b"Unknown index name")
     schema = altered_schema(index.schema, args, if_new=if_new)
     if schema is index.schema:

@@ -7,6 +7,8 @@ libraries cannot be asked. Results are cached so that measuring uses at most 5% 
 
 from __future__ import annotations
 
+__lazy_modules__ = ["psutil"]
+
 import ctypes
 import os
 import time
@@ -14,6 +16,8 @@ from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 from mmap import PAGESIZE
+
+import psutil
 
 from starling.cluster.node.os import slabs
 from starling.cluster.node.os.allocation_counter import counted_bytes, start_counting
@@ -147,8 +151,6 @@ class ResidentMemory:
             # In a forked child, the descriptor is closed or describes the parent.
             if self._descriptor is not None and os.getpid() == self._pid:
                 return int(os.pread(self._descriptor, _STATM_BYTES_MAX, 0).split()[1]) * PAGESIZE
-            import psutil  # Imported here because it costs megabytes, and Linux does not need it.
-
             return psutil.Process().memory_info().rss
         except Exception:
             return peak_resident_bytes()

@@ -6,6 +6,9 @@ The tools use this module too, so it imports nothing that is slow to load. See d
 
 from __future__ import annotations
 
+__lazy_modules__ = ["ctypes"]
+
+import ctypes
 import errno
 import fcntl
 import os
@@ -46,8 +49,6 @@ def fork() -> int:
 @cache
 def c_function(name: str) -> Any:
     """Returns a function of the C library, or None if it has none of that name."""
-    import ctypes
-
     try:
         return getattr(ctypes.CDLL(None), name)
     except (AttributeError, OSError):  # A statically linked Python cannot open itself.

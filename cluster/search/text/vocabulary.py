@@ -5,9 +5,13 @@ Stems have no postings. The vocabulary maps a stem to its words, and stems each 
 
 from __future__ import annotations
 
+__lazy_modules__ = ["snowballstemmer"]
+
 from array import array
 from collections.abc import Callable
 from functools import cache
+
+import snowballstemmer
 
 from starling.cluster.search.text.postings import shrunk
 
@@ -23,8 +27,6 @@ _FORM_BYTES = 110
 
 @cache
 def _stemmer(language: str) -> Callable[[str], str]:
-    import snowballstemmer  # It is large, and an index without TEXT fields does not need it.
-
     stemmer = snowballstemmer.stemmer(_ALGORITHMS.get(language, language))
     stemmer.maxCacheSize = 0  # An index stems each word once.
     stem_word: Callable[[str], str] = stemmer.stemWord
