@@ -6,7 +6,8 @@ has prefetched.
 """
 
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_GET_SIZE
-from libc.string cimport memcmp
+from cpython.list cimport PyList_GET_SIZE
+from cpython.object cimport PyObject, PyObject_Hash
 
 from starling.cluster.store.key_entry cimport AN_OBJECT, CACHE_LINE_BYTES, KeyData, fetch, held_in
 from starling.cluster.store.table cimport Slot
@@ -19,6 +20,7 @@ cdef object SortedSet = sorted_set.SortedSet
 
 cdef extern from "Python.h":
     void* list_item "PyList_GET_ITEM" (list items, Py_ssize_t index)
+    PyObject** list_items "PySequence_Fast_ITEMS" (list items)
 
 cdef enum:
     BATCH = 32
@@ -29,12 +31,13 @@ cdef enum:
 cpdef prefetch(list slots, list requests):
     cdef KeyData* entries[BATCH]
     cdef void* keys[BATCH]
+    cdef void* argv
     cdef Py_ssize_t start = 0, count, at
     while start < len(requests):
         count = min(<Py_ssize_t>BATCH, len(requests) - start)
         for at in range(count):
-            key = argument_at(<list>requests[start + at], key_index(<list>requests[start + at]))
-            keys[at] = NULL if key is None else <void*>key
+            argv = list_item(requests, start + at)
+            keys[at] = argument_at(argv, key_index(argv))
         fetch_keys(slots, keys, count, entries)
         fetch_members(requests, start, count, entries)
         start += count
@@ -52,18 +55,17 @@ cpdef prefetch_next(list slots, tuple keys, Py_ssize_t start):
     fetch_keys(slots, batch, count, entries)
 
 
-cdef inline bytes argument_at(list argv, int index):
-    if len(argv) > index and PyBytes_GET_SIZE(<bytes>argv[index]) <= ARGUMENT_BYTES_MAX:
-        return <bytes>argv[index]
-    return None
+cdef inline void* argument_at(void* argv, int index) noexcept:
+    cdef void* arg = list_item(<list>argv, index) if PyList_GET_SIZE(<list>argv) > index else NULL
+    return arg if arg != NULL and PyBytes_GET_SIZE(<bytes>arg) <= ARGUMENT_BYTES_MAX else NULL
 
 
-cdef inline int key_index(list argv) noexcept:
+cdef inline int key_index(void* argv) noexcept:
     """Guesses where a request's first key is. A wrong guess only wastes a prefetch."""
     cdef const char* name
-    if len(argv) < 3 or PyBytes_GET_SIZE(<bytes>argv[0]) < 4:
+    if PyList_GET_SIZE(<list>argv) < 3 or PyBytes_GET_SIZE(<bytes>list_item(<list>argv, 0)) < 4:
         return 1
-    name = PyBytes_AS_STRING(<bytes>argv[0])
+    name = PyBytes_AS_STRING(<bytes>list_item(<list>argv, 0))
     if name[2] | 0x20 == c"a" and name[3] | 0x20 == c"l":  # EVAL, FCALL and their variants
         return 3
     if name[2] | 0x20 == c"j" or (name[0] | 0x20 == c"m" and name[1] | 0x20 == c"e"):  # OBJECT and MEMORY
@@ -78,24 +80,19 @@ cdef fetch_keys(list slots, void** keys, int count, KeyData** entries):
     """
     cdef void* tables[BATCH]
     cdef size_t hashes[BATCH]
-    cdef bytes key, previous_key = None
+    cdef int numbers[BATCH]
     cdef int at
+    # The first two loops each compute one hash of the key, which hides the wait for their memory.
     for at in range(count):
-        key = None if keys[at] == NULL else <bytes>keys[at]
-        if key is None:
-            tables[at] = NULL
-        elif (
-            previous_key is not None
-            and PyBytes_GET_SIZE(key) == PyBytes_GET_SIZE(previous_key)
-            and not memcmp(PyBytes_AS_STRING(key), PyBytes_AS_STRING(previous_key), PyBytes_GET_SIZE(key))
-        ):
-            tables[at], hashes[at] = tables[at - 1], hashes[at - 1]
-        else:
-            tables[at] = list_item(slots, key_slot(key))
+        if keys[at] != NULL:
+            numbers[at] = key_slot(<bytes>keys[at])
+            fetch(list_items(slots) + numbers[at])
+    for at in range(count):
+        tables[at] = NULL if keys[at] == NULL else list_item(slots, numbers[at])
+        if tables[at] != NULL:
             fetch(tables[at])
             fetch(&(<Slot>tables[at]).earliest_ms)
-            hashes[at] = hash(key)
-        previous_key = key
+            hashes[at] = PyObject_Hash(<bytes>keys[at])
     for at in range(count):
         if tables[at] != NULL:
             (<Slot>tables[at]).fetch_cell(hashes[at])
@@ -109,7 +106,6 @@ cdef fetch_keys(list slots, void** keys, int count, KeyData** entries):
 cdef fetch_members(list requests, Py_ssize_t start, int count, KeyData** entries):
     cdef void* storages[BATCH]
     cdef void* members[BATCH]
-    cdef bytes member
     cdef int at, index, step, found = 0
     for at in range(count):
         if entries[at] == NULL or entries[at]._text_bytes >= 0:
@@ -124,10 +120,9 @@ cdef fetch_members(list requests, Py_ssize_t start, int count, KeyData** entries
         index = len(<list>requests[start + at]) - 1  # ZADD and ZINCRBY name the member last
         if (<LargeStorage>held_in(entries[at])).kind is not SortedSet:
             index = min(2, index)
-        member = argument_at(<list>requests[start + at], index)
-        if member is not None:
-            storages[found], members[found] = held_in(entries[at]), <void*>member
-            found += 1
+        storages[found] = held_in(entries[at])
+        members[found] = argument_at(list_item(requests, start + at), index)
+        found += members[found] != NULL
     for step in range(MEMBER_STEPS):
         for at in range(found):
             (<LargeStorage>storages[at]).prefetch(<bytes>members[at], step)
