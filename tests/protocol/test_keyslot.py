@@ -22,6 +22,11 @@ def test_the_slot_is_the_xmodem_crc_of_the_key(key: bytes) -> None:
     assert key_slot(key) == xmodem(key) % SLOTS
 
 
+def test_keys_of_every_length_up_to_several_blocks() -> None:
+    keys = [bytes(range(200, 200 + size)) for size in range(40)]
+    assert [key_slot(key) for key in keys] == [xmodem(key) % SLOTS for key in keys]
+
+
 @given(st.binary(), st.binary(min_size=1).filter(lambda tag: b"}" not in tag), st.binary())
 def test_only_the_first_tag_counts(before: bytes, tag: bytes, after: bytes) -> None:
     before = before.replace(b"{", b"")
