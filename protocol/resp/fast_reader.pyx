@@ -140,8 +140,6 @@ cdef inline const char* number(const char* at, const char* end, char mark, Py_ss
     Returns the address after its CRLF, or NULL if it is incomplete, too long, or not digits without leading
     zeros.
     """
-    cdef const char* start = at + 1
-    cdef Py_ssize_t read = 0
     if end - at < 4 or at[0] != mark:
         return NULL
     if at[2] == c"\r" and at[3] == c"\n" and c"0" <= at[1] <= c"9":  # Most numbers have one digit.
@@ -150,7 +148,12 @@ cdef inline const char* number(const char* at, const char* end, char mark, Py_ss
     if end - at > 4 and at[3] == c"\r" and at[4] == c"\n" and c"1" <= at[1] <= c"9" and c"0" <= at[2] <= c"9":
         value[0] = (at[1] - c"0") * 10 + (at[2] - c"0")
         return at + 5
-    at = start
+    return long_number(at + 1, end, value)
+
+
+cdef const char* long_number(const char* start, const char* end, Py_ssize_t* value) noexcept:
+    cdef const char* at = start
+    cdef Py_ssize_t read = 0
     while at < end and at - start <= DIGITS_MAX and c"0" <= at[0] <= c"9":
         read = read * 10 + (at[0] - c"0")
         at += 1
