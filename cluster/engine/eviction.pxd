@@ -6,7 +6,7 @@ from starling.cluster.store.eviction cimport Evictor
 from starling.cluster.store.footprint cimport estimated_bytes
 from starling.cluster.store.keyspace cimport Keyspace
 
-cdef Py_ssize_t WRITTEN_BYTES_PER_KEY, WRITTEN_KEYS_MAX
+cdef Py_ssize_t WRITTEN_BYTES_PER_KEY, WRITTEN_KEYS_MAX, SAMPLED_MEMBERS, SIGNAL_KEYS
 
 
 @cython.final
