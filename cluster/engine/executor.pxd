@@ -60,5 +60,9 @@ cdef class Executor:
     cpdef bint awaits_reply(self, Session session) except -1
     @cython.locals(has_one_key=cython.bint)
     cdef _track(self, Session session, object mode, CommandEntry entry, list argv)
-    @cython.locals(offset=cython.longlong, replicas=cython.longlong)
+    @cython.locals(offset=cython.longlong)
+    cdef inline int _propagate(self, Session session, int database, list argv, list rewritten, int targets) except -1
+    @cython.locals(offset=cython.longlong)
     cdef int _flush(self, Session session, bint together) except -1
+    @cython.locals(replicas=cython.longlong)
+    cdef inline int _note_writes(self, Session session, long long offset) except -1

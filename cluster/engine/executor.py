@@ -105,7 +105,7 @@ class Executor:
         self.ended_ns = self._clock.stopwatch_ns()
         has_changed = rewritten is not None or self._server.dirty != dirty
         if has_changed and entry.targets and self._server.propagates():
-            self._propagation.add_call(context.db.index, argv, rewritten, entry.targets)
+            self._propagate(session, context.db.index, argv, rewritten, entry.targets)
         spent_ns = self.ended_ns - began_ns
         self._loop.commands += 1
         if reply is LATER and type(session.waiting) is Waiter:
@@ -252,9 +252,9 @@ class Executor:
             self._propagation.depth -= 1
             rewritten, context.rewritten = context.rewritten, None
             context.db.touches = True
-        if rewritten is not None or self._server.dirty != dirty:
-            self._propagation.add_call(context.db.index, waiter.argv, rewritten, entry.targets)
         spent_ns = self._clock.stopwatch_ns() - began_ns
+        if rewritten is not None or self._server.dirty != dirty:
+            self._propagate(session, context.db.index, waiter.argv, rewritten, entry.targets)
         waiter.spent_ns += spent_ns
         self._loop.command_ns += spent_ns
         if spent_ns >= self._server.slow_threshold_usec * 1000:
@@ -349,10 +349,26 @@ class Executor:
         if not self._propagation.depth and session.queue is None and not entry.name.startswith("client|"):
             mode.caching_override = False
 
+    def _propagate(
+        self,
+        session: Session,
+        database: int,
+        argv: list[bytes],
+        rewritten: list[list[bytes]] | None,
+        targets: int,
+    ) -> None:
+        offset = self._replication.offset
+        if self._propagation.add_call(database, argv, rewritten, targets):
+            self._note_writes(session, offset)
+
     def _flush(self, session: Session, together: bool) -> None:
-        """Propagates one request's queued writes, and stores the resulting offset in the session for WAIT."""
+        """Propagates one request's queued writes."""
         offset = self._replication.offset
         self._propagation.flush(together)
+        self._note_writes(session, offset)
+
+    def _note_writes(self, session: Session, offset: int) -> None:
+        """Records the end of a request's writes, for WAIT. They began at `offset`."""
         session.write_offset = self._replication.offset
         if self._slot_stats.is_enabled and session.write_offset != offset:
             replicas = len(self._server.primary_side.replicas)

@@ -39,7 +39,8 @@ cdef class Propagation:
     cpdef add(self, int database, list argv)
     @cython.locals(write=QueuedWrite)
     cdef int _queue(self, int database, list argv, int targets) except -1
-    cpdef int add_call(self, int database, list argv, list rewritten, int targets) except -1
+    cpdef bint add_call(self, int database, list argv, list rewritten, int targets) except -1
+    cdef bint _add_sole(self, int database, list argv, int targets) except -1
     @cython.locals(pending=list, spare=list, write=QueuedWrite)
     cpdef int flush(self, bint together, bint to_replicas=*) except -1
     cdef inline int _drop(self, list writes) except -1

@@ -115,18 +115,38 @@ class Propagation:
 
     def add_call(
         self, database: int, argv: list[bytes], rewritten: list[list[bytes]] | None, targets: int
-    ) -> None:
-        """Queues an executed command or, unless None, its handler's replacements (SREM for SPOP)."""
+    ) -> bool:
+        """Takes an executed command or, unless None, its handler's replacements (SREM for SPOP).
+
+        Returns True if that was the only write of a request that has ended. It then needs no flush().
+        """
         if self.targets != _AOF | _REPLICAS:
             self._replication.note_unpropagated_change()
         targets = self._wanted(targets, self.targets)
-        if targets and self.renamer is not None:
+        if not targets:
+            return False
+        if self.renamer is not None:
             rewritten = self.renamer(argv, rewritten)
-        if targets and rewritten is None:
+        if rewritten is None:
+            return self._add_sole(database, argv, targets)
+        if len(rewritten) == 1:
+            return self._add_sole(database, rewritten[0], targets)
+        for command in rewritten:
+            self._queue(database, command, targets)
+        return False
+
+    def _add_sole(self, database: int, argv: list[bytes], targets: int) -> bool:
+        if self.depth or self.pending or self.observer is not None:
             self._queue(database, argv, targets)
-        elif targets and rewritten is not None:
-            for command in rewritten:
-                self._queue(database, command, targets)
+            return False
+        try:
+            self._feed_command(argv, database, targets)
+            if self.unsafe.is_kept():
+                self.unsafe.add(argv)
+        except MemoryError:
+            self._out_of_memory()
+            raise
+        return True
 
     def flush(self, together: bool, to_replicas: bool = True) -> None:
         """Appends the queued commands to the replication stream and the AOF.
