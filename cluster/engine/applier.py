@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from starling.cluster.engine.peer_commands import translate
-from starling.cluster.server.context import Context
+from starling.cluster.server.context import NO_ARGUMENTS, Context
 from starling.cluster.server.selection import missing_database
 from starling.cluster.server.server import Server
 from starling.cluster.session.session import Kind, Session
@@ -19,7 +19,6 @@ from starling.protocol.resp.types import ErrorReply, Reply
 from starling.protocol.search_definitions import definition_change
 
 Run = Callable[[Session, list[bytes]], Reply]
-_NO_ARGUMENTS: list[bytes] = []
 
 
 class Applier:
@@ -75,7 +74,7 @@ class Applier:
             reply = self._run(self.session, argv)
         finally:
             database.hides_expired = True
-            context.argv = _NO_ARGUMENTS  # otherwise the last value written would outlive its key
+            context.argv = NO_ARGUMENTS  # otherwise the last value written would outlive its key
         if type(reply) is ErrorReply:
             self._apply_translated(argv, reply)
 

@@ -7,7 +7,6 @@ from starling.protocol.resp.primitives cimport command_bytes, encode_command
 from starling.protocol.reused_lists cimport drop_all
 
 cdef int _AOF, _REPLICAS, _OBSERVER
-cdef list _NO_ARGUMENTS
 
 
 @cython.final

@@ -14,13 +14,13 @@ from collections.abc import Callable
 
 from starling.cluster.replication.replication import Replication
 from starling.cluster.server.aof_buffer import AofBuffer
+from starling.cluster.server.context import NO_ARGUMENTS
 from starling.protocol.resp.large_bulks import command_pieces, has_large, is_large
 from starling.protocol.resp.primitives import command_bytes, encode_command
 from starling.protocol.reused_lists import drop_all
 
 _MULTI = encode_command([b"MULTI"])
 _EXEC = encode_command([b"EXEC"])
-_NO_ARGUMENTS: list[bytes] = []
 
 
 _AOF, _REPLICAS, _OBSERVER = 1, 2, 4
@@ -37,7 +37,7 @@ class QueuedWrite:
     __slots__ = ("argv", "database", "targets")
 
     def __init__(self) -> None:
-        self.argv, self.database, self.targets = _NO_ARGUMENTS, 0, 0
+        self.argv, self.database, self.targets = NO_ARGUMENTS, 0, 0
 
 
 class WriteList:
@@ -173,7 +173,7 @@ class Propagation:
     def _drop(self, writes: list[QueuedWrite]) -> None:
         if writes:
             self._spare_write = writes[0]
-            self._spare_write.argv = _NO_ARGUMENTS
+            self._spare_write.argv = NO_ARGUMENTS
         drop_all(writes)
 
     def _show(self, observer: WriteObserver, pending: list[QueuedWrite]) -> None:

@@ -14,6 +14,8 @@ from starling.cluster.store.prefetch import prefetch
 from starling.protocol.resp.builder import ReplyBuilder, new_builder
 
 _PRIMARY = Kind.PRIMARY
+NO_ARGUMENTS: list[bytes] = []
+"""Replaces a finished request, whose arguments would otherwise keep a written value in memory."""
 
 
 class Context:

@@ -33,7 +33,7 @@ from starling.cluster.node.clients.states import NEXT_STATES, Event, State
 from starling.cluster.node.runtime.link_output import output_of
 from starling.cluster.node.world import Link, Timer
 from starling.cluster.server.client_info import describe
-from starling.cluster.server.context import Context
+from starling.cluster.server.context import NO_ARGUMENTS, Context
 from starling.cluster.server.host import SocketState
 from starling.cluster.session.session import Kind
 from starling.cluster.session.waits import BLOCKS_IN_REDIS, WaitReason
@@ -65,7 +65,6 @@ _ADMIT, _WAIT, _BLOCK, _REPLY, _END, _STOP, _FREE = map(int, Event)
 _NEXT_STATES: Final = NEXT_STATES
 _REPLICA = Kind.REPLICA
 _LATER, _NO_REPLY = LATER, NO_REPLY
-_NO_ARGUMENTS: Final[list[bytes]] = []
 
 
 class RelayedLink(Protocol):
@@ -346,7 +345,7 @@ class ClientConnection(WaitingConnection):
         if self._began_offset < 0:
             # The arguments would keep a written value in memory even after its key is evicted.
             context: Context = self.session.context
-            context.argv, self._began_queue = _NO_ARGUMENTS, None
+            context.argv, self._began_queue = NO_ARGUMENTS, None
 
     def _reject_input(self, error: ProtocolError) -> None:
         """The rest of the input cannot be parsed."""
