@@ -16,6 +16,7 @@ from libc.stdint cimport uint64_t
 from libc.string cimport memcpy, memset
 
 from starling.cluster.store.values.storage cimport LargeStorage
+from starling.protocol.reused_bytes cimport short_lived_bytes
 from starling.protocol.value_types cimport DeclaredValue
 
 cdef enum:
@@ -240,7 +241,7 @@ cdef KeyEntry entry_of(KeyData* data):
 cdef inline object stored_value(KeyData* data):
     cdef short code = data._text_bytes
     if code >= 0:
-        return PyBytes_FromStringAndSize(value_of(data), code)
+        return short_lived_bytes(value_of(data), code)
     if code <= PACKED:
         return view_of(data, <object>PyList_GET_ITEM(kinds, PACKED - code), code)
     value = <object>held_in(data)

@@ -3,21 +3,17 @@
 
 from cpython.bytearray cimport PyByteArray_AS_STRING
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
-from cpython.list cimport PyList_GET_ITEM, PyList_GET_SIZE, PyList_New, PyList_SET_ITEM
+from cpython.list cimport PyList_GET_ITEM, PyList_New, PyList_SET_ITEM
 from cpython.object cimport Py_SIZE, PyObject
 from cpython.ref cimport Py_INCREF, Py_XDECREF
 from libc.string cimport memcpy, memset
 
+from starling.protocol.reused_bytes cimport PADDING, REUSED_BYTES_MAX, Py_REFCNT, reset_bytes
+
 cdef extern from "Python.h":
-    """
-    static inline void starling_reset_bytes(PyObject *text, Py_ssize_t size) {
-        Py_SET_SIZE(text, size);
-        ((PyBytesObject *)text)->ob_shash = -1;
-        ((PyBytesObject *)text)->ob_sval[size] = 0;
-    }
-    """
-    void reset_bytes "starling_reset_bytes" (PyObject* text, Py_ssize_t size)
-    Py_ssize_t Py_REFCNT(PyObject* value)
+    # With an `object` parameter, Cython would count a reference for each use.
+    PyObject* item_at "PyList_GET_ITEM" (PyObject* items, Py_ssize_t index)
+    Py_ssize_t size_of "Py_SIZE" (PyObject* value)
 
 cdef enum:
     ARGS_MAX = 1024
@@ -26,8 +22,6 @@ cdef enum:
     NAME_BYTES_MAX = 16
     SPARES = 32  # for each number of arguments
     SPARE_ARGS_MAX = 6
-    SPARE_BYTES_MAX = 319
-    PADDING = 15  # A bytes object with a size of 16n + 15 fills its size class of the allocator.
 
 
 cdef struct Span:
@@ -60,7 +54,7 @@ cdef inline PyObject* name(const char* at, Py_ssize_t size) except NULL:
     cdef Py_ssize_t index, letter
     cdef PyObject* known
     index = (at[0] * 5 + at[size > 1] * 29 + at[size >> 1] * 3 + at[size - 1] * 17 + size) & (NAMES - 1)
-    known = PyList_GET_ITEM(names, index)
+    known = item_at(<PyObject*>names, index)
     if PyBytes_GET_SIZE(<object>known) != size:
         return new_name(index, at, size)
     for letter in range(size):
@@ -91,7 +85,7 @@ cdef list new_request(Py_ssize_t count):
 
 
 cdef inline void put(PyObject* argv, Py_ssize_t index, object arg) noexcept:
-    cdef PyObject* old = PyList_GET_ITEM(<object>argv, index)
+    cdef PyObject* old = item_at(argv, index)
     Py_INCREF(arg)  # PyList_SET_ITEM steals a reference
     PyList_SET_ITEM(<object>argv, index, arg)
     Py_XDECREF(old)
@@ -113,10 +107,10 @@ cdef int renew_argument(Spare* spare, Py_ssize_t index, Py_ssize_t size) except 
 cdef inline int refill(Spare* spare, Py_ssize_t count) except -1:
     cdef Py_ssize_t index, size
     cdef PyObject* arg
-    if spare.argv == NULL or Py_REFCNT(spare.argv) != 1 or PyList_GET_SIZE(<object>spare.argv) != count:
+    if spare.argv == NULL or Py_REFCNT(spare.argv) != 1 or size_of(spare.argv) != count:
         keep(&spare.argv, [None] * count)
     arg = name(spans[0].start, spans[0].size)
-    if arg != PyList_GET_ITEM(<object>spare.argv, 0):
+    if arg != item_at(spare.argv, 0):
         put(spare.argv, 0, <object>arg)
     for index in range(1, count):
         size, arg = spans[index].size, spare.args[index]
@@ -124,13 +118,12 @@ cdef inline int refill(Spare* spare, Py_ssize_t count) except -1:
             put(spare.argv, index, PyBytes_FromStringAndSize(spans[index].start, size))
             continue
         if (
-            arg != PyList_GET_ITEM(<object>spare.argv, index)
+            arg != item_at(spare.argv, index)
             or Py_REFCNT(arg) != 2
             or PyBytes_GET_SIZE(<object>arg) | PADDING != size | PADDING
         ):
             renew_argument(spare, index, size)
-        reset_bytes(spare.args[index], size)
-        memcpy(PyBytes_AS_STRING(<object>spare.args[index]), spans[index].start, size)
+        memcpy(reset_bytes(spare.args[index], size), spans[index].start, size)
     return 0
 
 
@@ -192,7 +185,7 @@ cpdef Py_ssize_t read_plain(object data, Py_ssize_t start, list found) except -1
         if (
             count <= SPARE_ARGS_MAX
             and used[count] < SPARES
-            and largest <= SPARE_BYTES_MAX
+            and largest <= REUSED_BYTES_MAX
             and 0 < spans[0].size <= NAME_BYTES_MAX
         ):
             spare = &spares[count][used[count]]

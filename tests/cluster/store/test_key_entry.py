@@ -95,3 +95,11 @@ def test_any_expiry_time_is_kept_exactly(at_ms: int) -> None:
     assert [(each.expire_ms, each.access_ms) for _, each in slot.read_items()] == [(at_ms, -1000)]
     slot.set_expiry(b"k", slot[b"k"], 7)
     assert slot[b"k"].expire_ms == 7
+
+
+def test_a_string_that_was_read_is_not_changed_by_later_reads() -> None:
+    slot = Slot()
+    texts = [bytes([size % 251, fill]) * size for size in range(170) for fill in b"ab"]
+    entries = [slot.add(b"%d" % at, text, 0, 0) for at, text in enumerate(texts)]
+    assert [hash(entry.value) for entry in entries] == list(map(hash, texts))
+    assert [entry.value for entry in entries] == texts
