@@ -55,15 +55,16 @@ def add_members(ctx: Context, key: bytes, args: tuple[bytes, ...]) -> Reply:
         flags |= flag
         first += 1
     _check_flags(flags, len(args) - first)
+    score = float64(args[first])
     if flags & _INCR:
-        return _increment(ctx, key, float64(args[first]), args[first + 1], flags)
-    for pos in range(first, len(args), 2):
+        return _increment(ctx, key, score, args[first + 1], flags)
+    for pos in range(first + 2, len(args), 2):
         float64(args[pos])  # An invalid score must be rejected before anything changes.
     found = ctx.db.typed_for_write(key, SortedSet)
     value = SortedSet() if found is None else found
     added = updated = 0
     for pos in range(first, len(args), 2):
-        score, member = float64(args[pos]), args[pos + 1]
+        score, member = score if pos == first else float64(args[pos]), args[pos + 1]
         if flags & ~_CH and not _allows(flags, value.find_score(member), score):
             continue
         old = value.set_score(member, score, ctx.server.options)
