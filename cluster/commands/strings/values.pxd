@@ -15,7 +15,7 @@ from starling.cluster.store.key_entry cimport KeyEntry, expiry_of, string_size, 
 from starling.cluster.store.prefetch cimport prefetch_next
 from starling.cluster.store.string_edits cimport write_in_place
 from starling.cluster.store.values.bits cimport padded
-from starling.cluster.store.values.integers cimport integer_text
+from starling.protocol.resp.primitives cimport decimal
 
 
 cdef object _get(Context ctx, bytes key)

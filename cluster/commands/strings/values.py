@@ -22,9 +22,9 @@ from starling.cluster.store.key_entry import KeyEntry, expiry_of, string_size, v
 from starling.cluster.store.prefetch import prefetch_next
 from starling.cluster.store.string_edits import write_in_place
 from starling.cluster.store.values.bits import padded
-from starling.cluster.store.values.integers import integer_text
 from starling.cluster.store.values.string import EMBEDDED_BYTES_MAX
 from starling.protocol.resp.large_bulks import LARGE_BYTES
+from starling.protocol.resp.primitives import decimal
 from starling.protocol.resp.types import OK, Reply
 
 TOO_LONG = "ERR string exceeds maximum allowed size (proto-max-bulk-len)"
@@ -214,7 +214,7 @@ def _propagate_set(ctx: Context, options: StringOptions, expire_ms: int) -> None
 
 def set_command(key: bytes, value: bytes, expire_ms: int) -> list[bytes]:
     """Returns the SET that gives a replica this value and expiry (0 for none)."""
-    return [b"SET", key, value, b"PXAT", integer_text(expire_ms)] if expire_ms else [b"SET", key, value]
+    return [b"SET", key, value, b"PXAT", decimal(expire_ms)] if expire_ms else [b"SET", key, value]
 
 
 def _may_set(options: StringOptions, entry: KeyEntry | None) -> bool:
@@ -346,7 +346,7 @@ def _getex(ctx: Context, key: bytes, args: tuple[bytes, ...]) -> bytes | None:
         ctx.db.set_expire(key, expire_ms)
         ctx.changed(key, b"expire")
         if ctx.propagates():
-            ctx.propagate_as([b"PEXPIREAT", key, integer_text(expire_ms)])
+            ctx.propagate_as([b"PEXPIREAT", key, decimal(expire_ms)])
     elif options.persist and _expiry(ctx.db.peek(key)):
         ctx.db.set_expire(key, 0)
         ctx.changed(key, b"persist")
