@@ -401,6 +401,8 @@ def _is_comparable(host: SimHost) -> bool:
 def _imported(target: SimHost, original: dict, now_ms: int) -> dict:
     """Returns the contents of a migration's target, without indexes and the libraries that are its own."""
     found = contents(target.node.server, now_ms)
+    if target.core.me.owned:  # It keeps the version of a library that it had before this migration.
+        found |= {name: original[name] for name in found.keys() & original.keys() if name[0] == LIBRARY}
     return {
         name: each for name, each in found.items() if name[0] not in (LIBRARY, "search") or name in original
     }
