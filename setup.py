@@ -30,6 +30,7 @@ from setuptools.modified import newer_group
 ROOT = Path(__file__).absolute().parent
 sys.path.insert(0, str(ROOT))
 
+from starling.direct_calls import with_direct_calls  # noqa: E402
 from starling.hot_path import (  # noqa: E402
     COMPILED,
     FOLDERS,
@@ -216,7 +217,9 @@ class Compile(build_ext):
     def build_extension(self, ext: Extension) -> None:
         self._gcc_prelude = "" if IS_SANITIZED else self._precompile_prelude()
         with ThreadPoolExecutor(os.cpu_count()) as pool:
-            ext.extra_objects = in_parallel("Compiling", pool, self._compile, [*self._c_files])
+            merged = self._merge_request_path(pool) if self._gcc_prelude else {}
+            others = [name for name in self._c_files if name not in merged]
+            ext.extra_objects = [*{*merged.values()}, *in_parallel("Compiling", pool, self._compile, others)]
         ext.extra_link_args = SANITIZERS if IS_SANITIZED else LINK_FLAGS
         super().build_extension(ext)
 
@@ -235,9 +238,24 @@ class Compile(build_ext):
             return ""
         return str(header)
 
-    def _compile(self, name: str) -> str:
+    def _merge_request_path(self, pool: Executor) -> dict[str, str]:
+        """Compiles the request path into one object file, and returns its path for each of those modules.
+        Returns none if the toolchain lacks link-time optimization.
+        """
+        sources = with_direct_calls(self._c_files)
+        made = str(Path(self.build_temp, "request_path.o"))
+        try:
+            objects = [*pool.map(self._compile, sources, sources.values())]
+            if newer_group(objects, made):
+                flags = [*C_FLAGS, "-r", "-nostdlib", "-flto=auto", "-flinker-output=nolto-rel"]
+                subprocess.run([*self.compiler.compiler_so, *flags, *objects, "-o", made], check=True)
+        except CCompilerError, subprocess.CalledProcessError:
+            return {}
+        return dict.fromkeys(sources, made)
+
+    def _compile(self, name: str, merged_source: str = "") -> str:
         """Compiles a module unless its object file is up to date, and returns the path of that file."""
-        source = self._c_files[name]
+        source = merged_source or self._c_files[name]
         (made,) = self.compiler.object_filenames([source], output_dir=self.build_temp)
         if not newer_group([source, __file__], made):
             return str(made)
@@ -246,7 +264,9 @@ class Compile(build_ext):
             flags += [*SANITIZED_C_FLAGS, f"--param=asan-stack={int(name in STACK_CHECKED)}"]
         elif self._gcc_prelude:
             flags += ["-include", self._gcc_prelude]
-            if not name.startswith(FULLY_OPTIMIZED):
+            if merged_source:
+                flags += ["-flto", "--param=large-function-growth=1000"]
+            elif not name.startswith(FULLY_OPTIMIZED):
                 flags += LIGHT_GCC_FLAGS
         return str(self.compiler.compile([source], self.build_temp, extra_postargs=flags)[0])
 
