@@ -8,10 +8,14 @@ clients both inside and outside its network.
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
+
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.settings import NO_CLIENT_ENDPOINT, ClientEndpoint, Settings
-from starling.cluster.core.state import parts
 from starling.cluster.spec.client_origin import ClientOrigin
+
+if TYPE_CHECKING:
+    from starling.cluster.core.state import parts
 
 
 def _announced(settings: Settings, peer: Peer, origin: ClientOrigin) -> ClientEndpoint:

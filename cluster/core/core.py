@@ -11,6 +11,18 @@ server therefore calls tick() before it serves a client at any time after `stall
 
 from __future__ import annotations
 
+# Many modules name the class Core, which only a cluster node builds.
+__lazy_modules__ = [
+    "starling.cluster.core",
+    "starling.cluster.core.command_dispatch",
+    "starling.cluster.core.components",
+    "starling.cluster.core.failover.elections.obstacles",
+    "starling.cluster.core.membership.probe",
+    "starling.cluster.core.message_dispatch",
+    "starling.cluster.core.queries",
+    "starling.cluster.core.state.state",
+]
+
 import random
 from collections.abc import Set
 from dataclasses import replace

@@ -60,12 +60,10 @@ def load_cluster(
     replication: Replication,
     folder: AofFolder,
     sources: ConfigSources | None,
-) -> StoredCluster | None:
+) -> StoredCluster:
     """Loads nodes.conf and applies the stored shared directives, which decide among other things which data
     file is loaded. Raises StartError.
     """
-    if not options.cluster_enabled:
-        return None
     uses_tunnels = options.cluster_unsharded or options.has_standalone_port()
     settings = Settings(relay_key=world.secret(KEY_BYTES) if uses_tunnels else b"", secret=world.secret)
     update_settings(settings, options, options.bus_port())

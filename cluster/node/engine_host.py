@@ -4,6 +4,8 @@ no I/O themselves.
 
 from __future__ import annotations
 
+__lazy_modules__ = ["starling.cluster.node.cluster_parts", "starling.cluster.node.standalone.routing.port"]
+
 from collections.abc import Callable, Iterator
 from typing import NamedTuple, Protocol
 

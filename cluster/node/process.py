@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-__lazy_modules__ = ["shutil"]
+__lazy_modules__ = ["starling.cluster.node.core.keepalive", "shutil"]
 
 import gc
 import os
@@ -214,8 +214,8 @@ def _run(world: OsWorld, options: ServerOptions, log: Log, service: OsService, p
         log("warning", "WARNING cluster-seeds and cluster-shards are ignored without 'cluster-enabled yes'")
     try:
         load_libraries([path for (path,) in options.load_library], log)
-        node = ServerNode(world, options, log=log, service=service, process=process)
         _limit_gc()
+        node = ServerNode(world, options, log=log, service=service, process=process)
         _handle_signals(world, node)
         node.start(lambda: _announce(world, options, node.log), _freeze_gc)
     except StartError as error:

@@ -7,18 +7,20 @@ has something to do.
 from __future__ import annotations
 
 from functools import partial
-from typing import Protocol
+from typing import TYPE_CHECKING, Protocol
 
 from starling.cluster.core.data.count import Count
 from starling.cluster.engine.engine import Engine
 from starling.cluster.engine.reply_rules import ReplyRules
 from starling.cluster.engine.write_acks import WriteAcks
-from starling.cluster.node.cluster_parts import ClusterParts
 from starling.cluster.node.migration.keys.migrate import Transfers
 from starling.cluster.node.persistence.parts import Persistence
 from starling.cluster.node.replication.replicas import ReplicaLinks
 from starling.cluster.node.world import World
 from starling.cluster.server.server import Server
+
+if TYPE_CHECKING:
+    from starling.cluster.node.cluster_parts import ClusterParts
 
 
 class Node(Protocol):

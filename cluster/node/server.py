@@ -14,7 +14,7 @@ tests/cluster/node/test_ownership.py lists the permitted calls of both kinds.
 
 from __future__ import annotations
 
-__lazy_modules__ = ["starling.cluster.node.monitoring.http"]
+__lazy_modules__ = ["starling.cluster.node.cluster_parts", "starling.cluster.node.monitoring.http"]
 
 from collections.abc import Callable, Iterator
 from functools import cached_property, partial
@@ -157,8 +157,10 @@ class ServerNode:
         claims = FileClaims(world, self.log, options, folder)
         try:
             claims.find_aof()
-            stored = load_cluster(world, self.log, options, self.replication, folder, process.sources)
-            if stored is None:
+            stored = None
+            if options.cluster_enabled:
+                stored = load_cluster(world, self.log, options, self.replication, folder, process.sources)
+            else:
                 keep_existing_aof(options, folder, self.log)
             claims.update()
         except OSError as error:

@@ -6,6 +6,8 @@ agreed on it. Redis has none of these commands, so `since` is a Starling version
 
 from __future__ import annotations
 
+__lazy_modules__ = ["starling.cluster.core.autopilot.planning.refusals"]
+
 from collections.abc import Callable, Sequence
 
 from starling.cluster.commands.arguments import integer_between

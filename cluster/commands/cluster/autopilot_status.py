@@ -5,6 +5,8 @@ docs/reference/monitoring.md lists the fields.
 
 from __future__ import annotations
 
+__lazy_modules__ = ["starling.cluster.core.autopilot.steps"]
+
 from starling.cluster.core import client_addresses
 from starling.cluster.core.autopilot.snapshot import Liveness, Member
 from starling.cluster.core.autopilot.steps import describe

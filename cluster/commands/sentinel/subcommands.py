@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+__lazy_modules__ = ["starling.cluster.core.failover.handover.manual"]
+
 from starling.cluster.commands.cluster.members import core_of, run_admin_command
 from starling.cluster.commands.helptext import help_of
 from starling.cluster.commands.sentinel.clients import require_permission

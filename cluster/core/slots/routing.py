@@ -6,11 +6,15 @@ resharding)
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
+
 from starling.cluster.core import client_addresses
 from starling.cluster.core.peers import Peer
-from starling.cluster.core.state import parts
 from starling.cluster.spec.client_origin import ClientOrigin
 from starling.protocol.values import component
+
+if TYPE_CHECKING:
+    from starling.cluster.core.state import parts
 
 DOWN = "CLUSTERDOWN The cluster is down"
 DOWN_FOR_WRITES = "CLUSTERDOWN The cluster is down and only accepts read commands"

@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
-from typing import Protocol
+from typing import TYPE_CHECKING, Protocol
 
 from starling.cluster.core.core import Core
-from starling.cluster.node.bus.bus import Bus
 from starling.cluster.node.persistence.aof.data_proof import DataProof
 from starling.cluster.node.runtime.log import Log
-from starling.cluster.node.standalone.port import StandalonePort
 from starling.cluster.node.world import TlsError, World
 from starling.cluster.server.server import Server
 from starling.cluster.spec.options import ServerOptions
+
+if TYPE_CHECKING:
+    from starling.cluster.node.bus.bus import Bus
+    from starling.cluster.node.standalone.port import StandalonePort
 
 RETRY_MS = 10_000
 """Refused files are tried again at least this often, because a certificate may just not be valid yet."""

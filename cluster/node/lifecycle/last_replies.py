@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from starling.cluster.node.clients.drain import Draining, drain
 from starling.cluster.node.clients.registry import Clients
-from starling.cluster.node.standalone.port import StandalonePort
 from starling.cluster.session.session import Kind, Session
 from starling.cluster.session.waits import WaitReason
+
+if TYPE_CHECKING:
+    from starling.cluster.node.standalone.port import StandalonePort
 
 BRIEF_MS: Final = 500
 """The wait for subscribers, monitors, replicas and unauthenticated clients, which often do not read."""

@@ -4,6 +4,8 @@ primary to get its last acks, saves the data, delivers the last replies and stop
 
 from __future__ import annotations
 
+__lazy_modules__ = ["starling.cluster.core.failover.handover.manual"]
+
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Protocol

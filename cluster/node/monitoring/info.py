@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from typing import TYPE_CHECKING
 
 from starling.cluster.node.clients.registry import Clients
-from starling.cluster.node.cluster_parts import ClusterParts
 from starling.cluster.node.lifecycle.shutdown import Shutdown
 from starling.cluster.node.migration.keys.migrate import Transfers
 from starling.cluster.node.monitoring.readiness import why_not_ready
@@ -20,6 +20,9 @@ from starling.cluster.node.runtime.service import Service
 from starling.cluster.node.world import World
 from starling.cluster.server.host import SocketState
 from starling.cluster.session.session import Kind, Session
+
+if TYPE_CHECKING:
+    from starling.cluster.node.cluster_parts import ClusterParts
 
 
 @dataclass(kw_only=True, repr=False, eq=False)

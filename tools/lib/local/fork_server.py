@@ -199,6 +199,8 @@ def _detach(log: str) -> None:
 def main() -> int:
     """Runs the fork server. In each forked child it runs the node instead. Returns the exit code."""
     # Imported before forking, so that all nodes share the loaded modules.
+    from starling.cluster.core import command_dispatch, message_dispatch  # noqa: F401
+    from starling.cluster.node import cluster_parts  # noqa: F401
     from starling.cluster.node.config.file import read_command_line
     from starling.cluster.node.lifecycle.os_service import TITLE
     from starling.cluster.node.os.title import set_title
