@@ -47,6 +47,10 @@ class NodeRequestHooks:
         self._world, self._server, self._node = world, server, node
         self._aof, self._data_set = persistence.aof, persistence.data_set
         self._engine, self._rules, self._write_acks, self._stored = engine, rules, write_acks, server.stored
+        self._group_commit, self._clock = persistence.aof.group_commit, server.clock
+        self._batch_offset = -1
+        """The replication offset of the last write that group commit has let pass."""
+        self._has_timer = False
         self._transfers, self._begun_transfers = transfers, transfers.begun
         core = server.core
         self._inputs = core.inputs if core is not None else Count()
@@ -90,18 +94,47 @@ class NodeRequestHooks:
         self._settle()
 
     def before_reply(self) -> None:
-        """Flushes the AOF buffer."""
-        if self._server.aof_buffer.pending:
-            if self._server.replication.primary is not None:
-                self._settle()  # Slot claims from the stream are saved before the writes behind them.
-            self._aof.flush()
+        """Flushes the AOF buffer. Writes whose replies wait for the disk may be left for a larger batch."""
+        was_delaying, is_primary = self._group_commit.is_delaying, self._server.replication.primary is None
+        if self._server.aof_buffer.pending and is_primary and self._stored.is_awaited():
+            self._commit_group()
+        else:
+            self._group_commit.end_delay()
+            if self._server.aof_buffer.pending:
+                if not is_primary:
+                    self._settle()  # Slot claims from the stream are saved before the writes behind them.
+                self._aof.flush()
+        if was_delaying and not self._group_commit.is_delaying:
+            self._node.replicas.delay_ended()
         if self._stored.is_full != self._aof.queue.is_full():
             self._stored.is_full = not self._stored.is_full
             self._node.replicas.disk_advanced()
             self._engine.retry_soon()
 
+    def _commit_group(self) -> None:
+        group, acks, now_ns = self._group_commit, self._write_acks, self._clock.stopwatch_ns()
+        is_stored = self._stored.end_bytes >= self._server.aof_buffer.submitted_bytes
+        if group.may_begin(
+            now_ns,
+            len(acks.waiting.connections),
+            is_disk_busy=self._aof.queue.batch is not None,
+            is_answered=is_stored and (not acks.is_on or acks.acknowledged >= self._batch_offset),
+        ):
+            self._batch_offset = self._server.replication.data_offset
+            self._aof.flush()
+        elif group.is_delaying and not self._has_timer:
+            self._has_timer, wait_ms = True, group.deadline_ns // 1_000_000 - now_ns // 1_000_000 + 1
+            self._world.call_at(self._world.now_ms() + wait_ms, self._check_delay)
+
+    def _check_delay(self) -> None:
+        self._has_timer = False
+        if self._group_commit.is_delaying:
+            self.before_reply()
+
     def disk_advanced(self, end_bytes: int, offset: int) -> None:
         """Starts the next batch, records the proof of the last one, and only then sends its replies."""
+        if self._aof.queue.batch is None:
+            self._group_commit.stored(self._clock.stopwatch_ns())
         self.before_reply()
         cluster = self._node.cluster if self._server.core is not None else None
         if cluster is not None and self._stored.is_awaited():
@@ -118,6 +151,8 @@ class NodeRequestHooks:
         self._stored.advance(end_bytes, offset)
         self._node.replicas.disk_advanced()  # First, since a client may read from a replica next.
         self._write_acks.disk_advanced()
+        if self._group_commit.is_delaying:
+            self.before_reply()
         self.replica_acked()
 
     def is_layout_saved(self) -> bool:

@@ -1,5 +1,6 @@
 cimport cython
 
+from starling.cluster.durability.group_commit cimport GroupCommit
 from starling.cluster.engine.write_acks cimport WriteAcks
 from starling.cluster.node.clients.connections cimport ClientConnection
 from starling.cluster.node.clients.registry cimport Clients
@@ -26,6 +27,7 @@ cdef class ReplicaLinks:
     cdef Clients _clients
     cdef WriteAcks _write_acks
     cdef StoredWrites _stored
+    cdef GroupCommit _group_commit
     cdef bint _is_held_back
     cdef dict _channels
     cdef object _host, _call_soon, _replica_acked

@@ -81,6 +81,7 @@ class ReplicaLinks:
         """What _feed_all() has last read from the backlog. Replicas that keep up all need the same."""
         self._stored, self._is_held_back = host.server.stored, False
         """Whether some replica gets more of the stream when the disk advances."""
+        self._group_commit = host.persistence.aof.group_commit
         self._kept_alive_ms = 0
         self._is_poll_scheduled = False
         self._primary_connection: PrimaryConnection | None = None
@@ -319,14 +320,22 @@ class ReplicaLinks:
         if self._primary_connection is not None:
             self._primary_connection.disk_advanced()
 
+    def delay_ended(self) -> None:
+        """Sends the writes that group commit has delayed together with those of this batch of requests. A
+        replica would store two pieces with two fsyncs.
+        """
+        if self._is_held_back:
+            self._call_soon(self._bound_flush)
+
     def _stream_end(self, replica: Replica) -> int:
         """Returns the offset that follows what a replica may get now.
 
-        If replies wait for its ack, it gets a write at once, so that its fsync overlaps with ours. Any other
-        replica never gets ahead of our disk, and so needs no full sync after we have crashed. But a member
-        needs the whole stream to take over from a primary whose disk has stalled.
+        If replies wait for its ack, it gets a write as soon as group commit allows, so that its fsync
+        overlaps with ours. Any other replica never gets ahead of our disk, and so needs no full sync after we
+        have crashed. But a member needs the whole stream to take over from a primary whose disk has stalled.
         """
-        is_urgent = self._write_acks.is_on or self._host.server.health is NodeHealth.DISK_STALLED
+        is_urgent = self._write_acks.is_on and not self._group_commit.is_delaying
+        is_urgent = is_urgent or self._host.server.health is NodeHealth.DISK_STALLED
         is_awaited = is_urgent and replica.node_id and self._replication.primary is None
         return 1 + (
             self._replication.offset if is_awaited or self._replication.aof_failed else self._stored.offset()

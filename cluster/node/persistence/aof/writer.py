@@ -33,6 +33,7 @@ from starling.cluster.durability.aof_states import (
     delays_replies,
     policy_of,
 )
+from starling.cluster.durability.group_commit import GroupCommit
 from starling.cluster.node.attachment import Attachment
 from starling.cluster.node.persistence.aof.ack_log import AckLog
 from starling.cluster.node.persistence.aof.backlog import AofBacklog
@@ -89,6 +90,7 @@ class AofWriter:
         self._log_throttled = Throttle(log, world.now_ms, ERROR_LOG_INTERVAL_MS)
         self.folder, self.installer = folder, AofInstaller(world, folder)
         self.queue = AofQueue(server.aof_buffer, world.now_ms())
+        self.group_commit = GroupCommit()
         self.backlog = AofBacklog(world, server, folder)
         self.annotations = PositionAnnotations(server, self.backlog)
         self.ack_log = AckLog(world, server.options.cluster_config_file)
