@@ -365,7 +365,9 @@ class ReplicaLinks:
                     return False
                 if offset != self._piece_offset or not self._piece:
                     self._piece, self._piece_offset = backlog.read_block(offset), offset
-                piece = self._piece[: max(0, end - offset)]
+                piece = self._piece
+                if len(piece) > end - offset:
+                    piece = piece[: max(0, end - offset)]
                 offset += len(piece)
                 replica.next_offset = offset
                 channel.stream_bytes += len(piece)
