@@ -12,6 +12,7 @@ from itertools import islice
 
 from starling.cluster.store import dump
 from starling.cluster.store.footprint import estimated_bytes
+from starling.cluster.store.key_entry import KeyEntry, expiry_of, value_in
 from starling.cluster.store.keyspace import Keyspace
 from starling.cluster.store.large_streams import can_split, stream_commands
 from starling.cluster.store.large_writes import is_large
@@ -20,7 +21,7 @@ from starling.cluster.store.values.stream import Stream
 from starling.cluster.store.values.types import Value
 from starling.protocol.migration_frames import Frame, FrameKind, select_command
 from starling.protocol.rdb.records import RDB_VERSION
-from starling.protocol.resp.primitives import encode_command
+from starling.protocol.resp.primitives import add_command, encode_command
 
 MSET_KEYS_MAX = 500
 WHOLE_ELEMENTS_MAX = 1024
@@ -69,7 +70,7 @@ def _batches(database: Keyspace, slots: Sequence[int], frame_bytes: int) -> Iter
     out, keys = bytearray(), 0
     for slot in slots:
         for argv, completed in _slot_pieces(database, slot, frame_bytes):
-            out += encode_command(argv)
+            add_command(out, argv)
             keys += completed
             if len(out) >= frame_bytes:
                 yield bytes(out), keys
@@ -94,22 +95,35 @@ def _slot_pieces(database: Keyspace, slot: int, batch_bytes: int) -> Iterator[_P
     Expired keys that are still stored are included, because the source will send their DEL or the target will
     expire them.
     """
-    batch, room = [b"MSET"], batch_bytes
-    key_bytes = batch_bytes // MSET_KEYS_MAX + 1  # This charge limits the number of keys too.
+    strings = _Strings(batch_bytes)
     for key, entry in database.slots[slot].read_items():
-        value = entry.value
-        if type(value) is bytes and (size := len(value)) <= WHOLE_BYTES_MAX and not entry.expire_ms:
-            batch += key, value
-            room -= size + len(key) + key_bytes
-            if room <= 0:
-                yield batch, len(batch) // 2
-                batch, room = [b"MSET"], batch_bytes
-        elif (whole := _whole_command(key, value, entry.expire_ms)) is not None:
+        if strings.add(key, entry):
+            if strings.room <= 0:
+                yield strings.argv, len(strings.argv) // 2
+                strings = _Strings(batch_bytes)
+        elif (whole := _whole_command(key, entry.value, entry.expire_ms)) is not None:
             yield whole, 1
         else:
-            yield from _large_pieces(key, value, entry.expire_ms)
-    if len(batch) > 1:
-        yield batch, len(batch) // 2
+            yield from _large_pieces(key, entry.value, entry.expire_ms)
+    if len(strings.argv) > 1:
+        yield strings.argv, len(strings.argv) // 2
+
+
+class _Strings:
+    """An MSET command that has `room` for so many more bytes."""
+
+    def __init__(self, room: int) -> None:
+        self.argv, self.room = [b"MSET"], room
+        self._key_bytes = room // MSET_KEYS_MAX + 1  # This charge limits the number of keys too.
+
+    def add(self, key: bytes, entry: KeyEntry) -> bool:
+        """Returns False for a key that needs another command."""
+        if expiry_of(entry) or type(value := value_in(entry)) is not bytes or len(value) > WHOLE_BYTES_MAX:
+            return False
+        self.argv.append(key)
+        self.argv.append(value)
+        self.room -= len(key) + len(value) + self._key_bytes
+        return True
 
 
 def _large_pieces(key: bytes, value: Value, expire_ms: int) -> Iterator[_Piece]:
