@@ -81,8 +81,12 @@ def rough_volumes(client: Client, slots: Collection[int]) -> dict[int, Volume]:
     keys = sum(database_sizes(client).values())
     if not keys:
         return dict.fromkeys(slots, Volume())
-    counts = key_counts(client, slots)
-    sizes = measured_bytes(client, slots)
+    stats = _stats_around(client, slots)
+    if has_metric(stats, "key-count"):
+        counts = {slot: stats.get(slot, {}).get("key-count", 0) for slot in slots}
+    else:
+        counts = key_counts(client, slots)
+    sizes = _measure(client, slots, stats)
     if sizes is None and keys < _AVERAGED_KEYS_MIN:
         with suppress(ServerError):  # The user may lack the permission for MEMORY USAGE.
             sizes = _sampled_bytes(client, [slot for slot, count in counts.items() if count])
@@ -102,7 +106,14 @@ def measured_bytes(client: Client, slots: Collection[int]) -> dict[int, int] | N
 
     Redis lacks WITHMEMORY, but reports the memory if cluster-slot-stats-enabled is set.
     """
-    stats = slot_stats(client, min(slots), max(slots)) if slots else {}
+    return _measure(client, slots, _stats_around(client, slots))
+
+
+def _stats_around(client: Client, slots: Collection[int]) -> SlotStats:
+    return slot_stats(client, min(slots), max(slots)) if slots else {}
+
+
+def _measure(client: Client, slots: Collection[int], stats: SlotStats) -> dict[int, int] | None:
     for first, last in list(_batches(stats)):
         if not (measured := slot_stats(client, first, last, "WITHMEMORY")):
             break

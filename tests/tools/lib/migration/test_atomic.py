@@ -266,3 +266,11 @@ def test_the_size_of_a_few_keys_excludes_the_memory_of_the_idle_node(fake, monke
     assert slot_usage.rough_volumes(client, [0, 100]) == {0: Volume(5, 500), 100: Volume()}
     fake.fail_once[1, "MEMORY USAGE"] = "NOPERM this user has no permissions to run the 'memory' command"
     assert slot_usage.rough_volumes(client, [0]) == {0: Volume(5, 500_000)}
+
+
+def test_slot_statistics_replace_a_count_for_each_slot(fake, monkeypatch):
+    monkeypatch.setattr(slot_usage, "slot_stats", lambda *_: {0: {"key-count": 7, "memory-bytes": 70}})
+    cluster = fake.cluster(1)
+    client = cluster.client(cluster.find(fake.nodes[1].id))
+    assert slot_usage.rough_volumes(client, [0, 100]) == {0: Volume(7, 70), 100: Volume()}
+    assert not fake.sent("CLUSTER COUNTKEYSINSLOT")
