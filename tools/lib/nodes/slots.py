@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Iterable, Sequence
+from functools import lru_cache
 from itertools import chain, pairwise
 
 from starling.protocol.gossip.slotset import ranges_text
@@ -11,6 +12,7 @@ from starling.protocol.gossip.slotset import ranges_text
 SLOT_COUNT = 16384
 ALL_SLOTS = frozenset(range(SLOT_COUNT))
 _RANGES_SHOWN = 10
+_CACHED_SETS = 32
 
 
 def parse_range(text: str) -> tuple[int, int]:
@@ -23,7 +25,13 @@ def parse_range(text: str) -> tuple[int, int]:
 
 def from_ranges(runs: Iterable[Sequence[int]]) -> frozenset[int]:
     """Returns the slots of inclusive (first, last) pairs."""
-    return frozenset(chain.from_iterable([range(first, last + 1) for first, last in runs]))
+    return _union(tuple([range(first, last + 1) for first, last in runs]))
+
+
+@lru_cache(maxsize=_CACHED_SETS)
+def _union(runs: tuple[range, ...]) -> frozenset[int]:
+    """Every node lists the same sets in each poll, and building one takes up to a millisecond."""
+    return frozenset(chain.from_iterable(runs))
 
 
 def ranges(slots: Iterable[int]) -> list[tuple[int, int]]:
