@@ -15,6 +15,8 @@ from starling.cluster.server.server import Server
 
 IDLE_TICKS: Final = 5
 """An idle node runs all tasks at every so many ticks."""
+_UNCOUNTED: Final = ("info", "ping", "replconf")
+"""Monitoring and replicas send these to a node that nobody uses."""
 _QUIET_TICKS: Final = 30
 """The time for what follows a request, such as an fsync with `everysec`, or the decay of INFO's rates."""
 
@@ -29,7 +31,7 @@ class Idleness:
         """Returns whether nothing has happened or been pending for a while."""
         server = self._server
         counts = server.statistics.commands
-        keepalives = sum([counts[name].calls for name in ("ping", "replconf") if name in counts])
+        keepalives = sum([counts[name].calls for name in _UNCOUNTED if name in counts])
         activity = server.statistics.loop.commands - keepalives, server.dirty
         is_quiet = activity == self._activity and not (self._has_work() or self._is_unsettled())
         self._activity, self._quiet_ticks = activity, self._quiet_ticks + 1 if is_quiet else 0

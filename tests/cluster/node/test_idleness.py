@@ -12,10 +12,10 @@ def runs_in_a_second(node, run):
     return len(samples)
 
 
-def test_a_node_slows_down_after_its_last_request_but_not_for_a_ping():
+def test_a_node_slows_down_after_its_last_request_but_not_for_monitoring():
     single = SingleNode(real_defaults=True)
     raw, run = single.connect(), single.simulation.run_for
-    for request, runs in ((b"PING\r\n", 2), (b"GET k\r\n", 10), (b"SET k v\r\n", 10)):
+    for request, runs in ((b"PING\r\nINFO\r\n", 2), (b"GET k\r\n", 10), (b"SET k v\r\n", 10)):
         run(4000)
         assert runs_in_a_second(single.node, run) == 2
         raw.send(request, 0)
