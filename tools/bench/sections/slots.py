@@ -71,8 +71,7 @@ def read_six_nodes(program: Program) -> list[Reading]:
     durability = {"appendonly": "yes", "appendfsync": "always"}
     durability |= {"cluster-write-acks": "auto"} if program.is_starling else {}
     with cluster(program, 1, NODE_TIMEOUT_MS, **durability) as nodes:
-        time.sleep(IDLE_S)  # The work of the start must not count.
-        _, idle_s = _timed(nodes, lambda *_: time.sleep(IDLE_S), 0)
+        _, idle_s = _timed(nodes, lambda *_: time.sleep(IDLE_S), 0, rest_s=IDLE_S)
         cli_s, cli_cpu_s = _timed(nodes, _by_redis_cli, EMPTY_SLOTS)
         with _topology(nodes) as topology:
             source = _ends(topology)[0]
@@ -98,12 +97,13 @@ def _ends(topology: Cluster) -> list[Member]:
     return sorted(topology.primaries, key=lambda member: max(member.slots))
 
 
-def _timed(nodes: BenchCluster, move: Move, count: int) -> tuple[float, float]:
+def _timed(nodes: BenchCluster, move: Move, count: int, rest_s: float = 0) -> tuple[float, float]:
     """Returns the time of a move from the first primary to the second, and the CPU time of all nodes."""
     wait_until("all nodes to agree", lambda: _problem(nodes), WAIT_TIMEOUT_S)
     with _topology(nodes) as topology:
         (source, target, _), clients = _ends(topology), [*map(topology.client, topology.members)]
         cpu_s(*clients)  # The first INFO costs more than later ones.
+        time.sleep(rest_s)
         before_s, began_s = cpu_s(*clients, with_children=True), time.monotonic()
         move(topology, source, target, count)
         return time.monotonic() - began_s, cpu_s(*clients, with_children=True) - before_s
