@@ -1,7 +1,7 @@
 """Decides whether a node is idle, in which case most of its periodic tasks run only twice a second.
 
-They cost an idle node more than all its other work, because each wake-up finds the CPU's caches cold. Every
-task goes by the clock, so one that becomes due on an idle node is merely up to 400 ms later.
+They cost an idle node more than all its other work, because each wake-up finds the CPU's caches cold. A task
+may be skipped only if it goes by the clock, so that it merely runs up to 400 ms later.
 """
 
 from __future__ import annotations

@@ -378,6 +378,8 @@ class ServerNode:
         if self.options.watchdog_period:
             yield {"watchdog": partial(self.world.arm_watchdog, self.options.watchdog_period)}
         if self._idleness.tick() and self._cron_ticks % IDLE_TICKS:
+            # The next write's wait is dated by the last tick, and INFO's rates cover a number of ticks.
+            yield {"write acks": self._tick_write_acks, "rates": self._sample_rates}
             return
         if self.is_loaded:
             yield data
@@ -452,6 +454,9 @@ class ServerNode:
 
     def _tick_write_acks(self) -> None:
         self.write_acks.tick(self.world.now_ms())
+
+    def _sample_rates(self) -> None:
+        self.server.statistics.sample(self.clock.monotonic_ms())
 
     # Role changes
 
