@@ -65,7 +65,7 @@ def with_direct_calls(c_files: dict[str, str]) -> dict[str, str]:
         return f'extern __typeof__(*{pointer}) direct{function} __attribute__((visibility("hidden")));'
 
     def call_method(call: re.Match[str]) -> str:
-        if (function := methods.get((call[1], call[2]))) not in known:
+        if (function := methods.get((call[1], call[2]), "")) not in known:
             return call[0]
         declaration = declare(function, f"((struct __pyx_vtabstruct_{call[1]} *)0)->{call[2]}")
         return f"({{{declaration} direct{function};}})("
