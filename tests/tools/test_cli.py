@@ -21,7 +21,7 @@ def test_node_arguments_are_passed_on_unchanged(monkeypatch: pytest.MonkeyPatch)
         seen.append(argv)
         return 7
 
-    monkeypatch.setattr("starling.cluster.node.process.main", node)
+    monkeypatch.setattr("starling.tools.cli.node_main", node)
     assert main(["node", "--help", "-", "--port", "7000"]) == 7
     assert seen == [["--help", "-", "--port", "7000"]]
 

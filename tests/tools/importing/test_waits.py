@@ -9,7 +9,7 @@ from types import SimpleNamespace
 import pytest
 
 from starling.testing import Cluster
-from starling.tools.importing import copying, driver, options, question, writer
+from starling.tools.importing import copying, driver, options, question, subcommands, writer
 from starling.tools.lib.bulk.indexes import builds
 from starling.tools.lib.client import waiting
 from starling.tools.lib.client.connection import info
@@ -105,7 +105,7 @@ def test_the_question_outlasts_a_lagging_replica(old, new, run, replica, monkeyp
         return True
 
     seen, flags = [], options.ImportOptions
-    monkeypatch.setattr(options, "ImportOptions", lambda *args: replace(flags(*args), yes=False))
+    monkeypatch.setattr(subcommands, "ImportOptions", lambda *args: replace(flags(*args), yes=False))
     monkeypatch.setattr(question, "_follow_until_input", answer)
     monkeypatch.setattr("sys.stdin", StringIO("y\n" * 20))
     assert "Cannot switch yet: a replica of" in run(*BY_LIMIT)

@@ -128,12 +128,14 @@ def test_dbfilename_can_change_during_a_full_sync(side: str, monkeypatch: pytest
 @needs_patching
 @pytest.mark.parametrize(
     ("request_text", "method", "left"),
-    [("MSET a 1 b 2", "put", {b"before", b"a"}), ("FLUSHALL", "detach_all", set())],
+    [("MSET a 1 b 2", "put", {b"before", b"a"}), ("FLUSHALL", "detach_all", {b"before"})],
 )
 def test_copies_are_rebuilt_if_a_partial_write_cannot_be_propagated(
     monkeypatch, request_text, method, left
 ) -> None:
     cluster, one, two = pair(appendonly="yes")
+    assert one.call("COPY", "before", "before", "DB", "1") == 1  # FLUSHALL skips unused databases.
+    cluster.until(lambda: caught_up(one, two), 20_000)
     fail_once(monkeypatch, Keyspace, method, skipped=1)
     fail_once(monkeypatch, failed_calls, "replacement_command")
     assert one.call(*request_text.split()).startswith(b"UNCERTAIN out of memory")
