@@ -6,6 +6,7 @@ from starling.cluster.core.gossip.claim_bursts import BUSY_CLAIMS, HOLD_MS
 from starling.cluster.core.gossip.dissemination import PERIOD_MS
 from starling.cluster.core.state.outbox import SLOT_SAVE_DELAY_MS
 from starling.protocol.gossip.messages import ViewRequest
+from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.types import OK
 from tests.cluster.node.simulated import formed_cluster
 
@@ -112,3 +113,21 @@ def test_held_slots_survive_a_kill(cluster, killed, down_ms):
     cluster.until(lambda: cluster.agree() and all(map(cluster.is_ok, cluster.hosts)), 30_000)
     for slot in range(12):
         assert owners(cluster, slot) in ({cluster.hosts[1].node_id}, {cluster.hosts[4].node_id})
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("killed", [[1], [0, 1], [0], range(6)], ids=str)
+def test_with_write_acks_a_write_to_a_held_slot_survives_a_kill(killed):
+    cluster = formed_cluster(6, primaries=3, real_defaults=True, repl_diskless_sync_delay="0")
+    cluster.run(2000)
+    key = next(key for key in (b"k%d" % number for number in range(1_000_000)) if key_slot(key) == 11)
+    move(cluster, 12)
+    assert cluster.hosts[1].call("SET", key, "new") == OK
+    assert cluster.hosts[1].core._components.bursts.is_held
+    for index in killed:
+        cluster.hosts[index].crash()
+    cluster.run(20_000)
+    for index in killed:
+        cluster.hosts[index].start()
+    cluster.until(lambda: cluster.agree() and all(map(cluster.is_ok, cluster.hosts)), 30_000)
+    assert cluster.ask("GET", key) == b"new"
