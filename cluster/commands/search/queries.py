@@ -104,13 +104,8 @@ def _timeout_ms(args: tuple[bytes, ...]) -> int | None:
 def _gather_page(protocol: int, shards: FanOut) -> Calls[Reply]:
     """Each round is a whole query. It takes only a hint from the one before, which writes can spoil."""
     windows: dict[str, tuple[int, int]] = {}
-
-    def task(node_id: str) -> bytes:
-        start, end = windows.get(node_id, (0, 0))
-        return WINDOW.pack(max(start - margin, 0), end + margin)
-
     for margin in (0, *_MARGINS):
-        parts = yield from shards.gather(task if margin else b"")
+        parts = yield from shards.gather(partial(_window, windows, margin) if margin else b"")
         merged = yield from merge_page([part.chunks for part in parts], protocol)
         if not isinstance(merged, list):
             return merged
@@ -120,6 +115,11 @@ def _gather_page(protocol: int, shards: FanOut) -> Calls[Reply]:
             windows[node_id] = min(start, other_start), end + other_end
             chunks.clear()
     raise CommandError(DAMAGED)
+
+
+def _window(windows: dict[str, tuple[int, int]], margin: int, node_id: str) -> bytes:
+    start, end = windows.get(node_id, (0, 0))
+    return WINDOW.pack(max(start - margin, 0), end + margin)
 
 
 def _gather_tags(shards: FanOut) -> Calls[Reply]:
