@@ -1,6 +1,4 @@
-"""Cython passes a C attribute to a `def` method without taking a reference. If the method then assigns that
-attribute, its argument is freed while still in use.
-"""
+"""Rejects the shapes of code for which Cython frees an object too early, or never."""
 
 import ast
 import re
@@ -48,14 +46,45 @@ def unsafe_calls(source, declarations):
                     yield ast.unparse(call)
 
 
-@pytest.mark.slow
-def test_no_compiled_method_frees_its_own_argument():
+def compiled_sources():
     paths = [path for folder in FOLDERS for path in (ROOT / folder).rglob("*.pxd")]
     assert paths
+    return [path.with_suffix(".py") for path in paths if not path.with_suffix(".pyx").exists()]
+
+
+@pytest.mark.slow
+def test_no_compiled_method_frees_its_own_argument():
+    """Cython passes a C attribute to a `def` method without taking a reference. If the method then assigns
+    that attribute, its argument is freed while still in use.
+    """
     found = [
         f"{path.stem}: {call}"
-        for path in paths
-        if not path.with_suffix(".pyx").exists()
-        for call in unsafe_calls(path.with_suffix(".py").read_text(), path.read_text())
+        for path in compiled_sources()
+        for call in unsafe_calls(path.read_text(), path.with_suffix(".pxd").read_text())
     ]
     assert not found, f"pass a local variable instead: {found}"
+
+
+def is_generator_with_nested_function(function):
+    nodes = [function, *executed(function)]
+    return any(isinstance(node, ast.Yield | ast.YieldFrom) for node in nodes) and any(
+        isinstance(child, ast.FunctionDef)
+        or (isinstance(child, ast.Lambda) and isinstance(node, ast.Assign | ast.AnnAssign | ast.NamedExpr))
+        for node in nodes
+        for child in ast.iter_child_nodes(node)
+    )
+
+
+@pytest.mark.slow
+def test_no_compiled_generator_keeps_a_nested_function():
+    """A generator's variables live in an object to which its nested functions refer. Python's collector can
+    clear neither, so a nested function in a variable leaks all the variables.
+    """
+    found = [
+        f"{path.stem}: {node.name}"
+        for path in compiled_sources()
+        if "yield" in (text := path.read_text())
+        for node in ast.walk(ast.parse(text))
+        if isinstance(node, ast.FunctionDef) and is_generator_with_nested_function(node)
+    ]
+    assert not found, f"use partial() instead: {found}"
