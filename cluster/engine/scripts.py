@@ -24,7 +24,7 @@ from starling.cluster.scripting.bridge import Bridge
 from starling.cluster.scripting.runtime import Script
 from starling.cluster.scripting.time_slices import YIELDED, TimeSlicer
 from starling.cluster.server.acl_errors import denied_in_script
-from starling.cluster.server.context import Context
+from starling.cluster.server.context import NO_ARGUMENTS, Context
 from starling.cluster.server.scripting import RunningScript, Scripting
 from starling.cluster.server.selection import note_error
 from starling.cluster.server.server import Server
@@ -38,7 +38,6 @@ from starling.protocol.resp.types import LATER, ErrorReply, Reply
 
 _NO_KEYS, _SEVERAL_SLOTS, _PLAIN_ORIGIN = NO_KEYS, SEVERAL_SLOTS, PLAIN_ORIGIN
 """C constants in the compiled build."""
-_NO_ARGUMENTS: list[bytes] = []
 
 CALLS_PER_YIELD_CHECK = 64
 """After this many redis.call() calls, a script checks whether it must yield to the event loop. A command
@@ -301,8 +300,7 @@ class ScriptCalls:
     def _end(self) -> None:
         self._scripting.running = None
         self._propagation.targets = ALL
-        # Otherwise the last value would outlive its key.
-        self._context.argv = self._running.argv = _NO_ARGUMENTS
+        self._context.argv = self._running.argv = NO_ARGUMENTS
         if self._view is not None and self._sliced_session is None:
             self._unfreeze()
 
