@@ -20,7 +20,6 @@ cdef class EngineCron:
     @cython.locals(server=Server, replication=Replication, now_ms=cython.longlong)
     cdef _refresh(self)
     @cython.locals(server=Server)
-    cdef bint _has_neared_limit(self) except -1
     @cython.locals(server=Server, now_ms=cython.longlong)
     cdef _end_tick(self)
     @cython.locals(server=Server)

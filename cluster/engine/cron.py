@@ -14,7 +14,7 @@ from starling.cluster.engine.expiry import expire_batch, has_expired
 from starling.cluster.engine.propagate import Propagation
 from starling.cluster.engine.scripts import ScriptCalls
 from starling.cluster.engine.unblocking import Unblocker
-from starling.cluster.server.server import MEMORY_MARGIN_BYTES, Server
+from starling.cluster.server.server import Server
 from starling.cluster.store.keyspace import Keyspace
 from starling.cluster.store.values.signals import handle_signals
 
@@ -80,16 +80,9 @@ class EngineCron:
         now_ms, replication = server.clock.monotonic_ms(), server.replication
         state = self._loop.commands, replication.primary, replication.pinned, self._import_stage.name
         is_due = now_ms >= self._refresh_ms or state != self._refreshed_for
-        if is_due or server.pauses or server.near_limit or self._has_neared_limit():
+        if is_due or server.pauses or server.near_limit or server.has_neared_limit():
             server.refresh()
             self._refreshed_for, self._refresh_ms = state, now_ms + _REFRESH_INTERVAL_MS
-
-    def _has_neared_limit(self) -> bool:
-        """Buffers can grow while no command runs."""
-        server = self._server
-        if not server.limits_memory():
-            return False
-        return server.memory.limited_bytes() + MEMORY_MARGIN_BYTES > server.options.maxmemory
 
     def _end_tick(self) -> None:
         server = self._server

@@ -47,6 +47,8 @@ class Idleness:
             or self._rdb.is_busy
             or server.options.activedefrag
             or has_expired(server)
+            or server.near_limit != server.has_neared_limit()
+            or server.tracking.exceeds(server.tracked_keys_max)
         )
 
     def _is_unsettled(self) -> bool:

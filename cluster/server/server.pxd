@@ -61,4 +61,5 @@ cdef class Server:
     @cython.locals(keyspace=Keyspace)
     cpdef bint is_hidden(self, object database, object key) except -1
     cpdef bint propagates(self) except -1
+    cpdef bint has_neared_limit(self) except -1
     cpdef bint limits_memory(self) except -1

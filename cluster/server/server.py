@@ -642,6 +642,12 @@ class Server:
         """
         return self.aof_buffer.is_open or self.replication.backlog is not None or self.exports_slots
 
+    def has_neared_limit(self) -> bool:
+        """What `near_limit` should be now. Buffers can grow while no command runs."""
+        if not self.limits_memory():
+            return False
+        return self.memory.limited_bytes() + MEMORY_MARGIN_BYTES > self.options.maxmemory
+
     def limits_memory(self) -> bool:
         """Returns whether `maxmemory` is set and enforced. By default a replica ignores it and applies its
         primary's evictions.
@@ -667,9 +673,7 @@ class Server:
         now_ms = self.clock.monotonic_ms()
         self.pauses = {why: pause for why, pause in self.pauses.items() if pause[1] > now_ms}
         options = self.options
-        self.near_limit = (
-            self.limits_memory() and self.memory.limited_bytes() + MEMORY_MARGIN_BYTES > options.maxmemory
-        )
+        self.near_limit = self.has_neared_limit()
         if not self.near_limit:
             self.is_oom = False
             self.statistics.exceeds_memory(exceeds=False, now_ms=now_ms)

@@ -24,6 +24,15 @@ def test_a_node_slows_down_after_its_last_request_but_not_for_monitoring():
         assert runs_in_a_second(single.node, run) == runs
 
 
+@pytest.mark.parametrize("phase_ms", [0, 200, 400])
+def test_growing_buffers_are_noticed_within_a_tick(phase_ms):
+    single = SingleNode(maxmemory="1gb")
+    single.simulation.run_for(5000 + phase_ms)
+    single.node.server.options.maxmemory = 1 << 20  # As with buffers, no command has run.
+    single.simulation.run_for(110)
+    assert single.node.server.near_limit
+
+
 def test_keys_expire_on_time():
     single = SingleNode(notify_keyspace_events="Ex")
     subscriber, expiries_ms = single.connect(), range(5000, 30_000, 4130)
