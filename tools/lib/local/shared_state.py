@@ -8,6 +8,7 @@ from pathlib import Path
 
 from starling.cluster.core.data.shared_content import Kind
 from starling.cluster.core.shared.store import decode_file
+from starling.cluster.durability.owners import ACCESS_SUFFIX
 from starling.protocol.gossip.fields import MalformedFrame
 lazy from starling.cluster.node.access.change_file import decode
 
@@ -33,7 +34,7 @@ def command_passwords(nodes_confs: Sequence[Path]) -> list[str]:
     found = shared_values(nodes_confs, "requirepass")
     for path in nodes_confs:
         with suppress(OSError, ValueError):
-            data = Path(f"{path}.access").read_bytes()
+            data = Path(f"{path}{ACCESS_SUFFIX}").read_bytes()
             change = decode(data).get((Kind.DIRECTIVE, b"requirepass"))
             found.append(((change and change.value) or b"").decode(errors="surrogateescape"))
     return [*dict.fromkeys(found)]
