@@ -6,6 +6,8 @@
 - `REPLCONF archive-point LAG` returns a NodeState. LAG is the age in milliseconds of the newest complete
   restore point, or -1 if there is none. `none` reports no lag, and `off` makes the node forget a retired
   archiver.
+- `REPLCONF archive-hold MS` pauses the writes of the other clients, until this client's next write or for
+  MS milliseconds. 0 ends that. With it, `starling undo` can replace a key that is written all the time.
 """
 
 from __future__ import annotations
@@ -18,11 +20,24 @@ from starling.protocol.values import mutable
 
 STREAM_OPTION: Final = "archive-stream"
 POINT_OPTION: Final = "archive-point"
+HOLD_OPTION: Final = "archive-hold"
+HOLD_MS_MAX: Final = 2000
 NO_CONTINUE: Final = "NOCONTINUE"
 MOVED_DEL: Final = b"dEL"
 """How a node spells the DEL of keys that have moved to another shard. Replicas ignore the case of a command,
 and readers of the archive can tell that no client has deleted the keys.
 """
+FLOAT_SET: Final = b"SeT"
+FLOAT_HSET: Final = b"HSeT"
+"""How a node spells the results of INCRBYFLOAT and HINCRBYFLOAT."""
+UNDO: Final = b"UNDO"
+UNDO_SET, UNDO_RESTORE, UNDO_UNLINK, UNDO_RENAME = b"sET", b"rESTORE", b"uNLINK", b"rENAME"
+"""How `starling undo` spells its own writes, so that a later run does not take them for a client's."""
+ORIGINS: Final = {
+    FLOAT_SET: b"INCRBYFLOAT",
+    FLOAT_HSET: b"HINCRBYFLOAT",
+    **dict.fromkeys((UNDO_SET, UNDO_RESTORE, UNDO_UNLINK, UNDO_RENAME), UNDO),
+}
 ALIASES_DIRECTIVE: Final = "archive-replay-aliases"
 REPLAY_DIRECTIVES: Final = ("hll-sparse-max-bytes", "reported-redis-version", ALIASES_DIRECTIVE)
 """The directives that affect the replay of a stream. An archive can set no others on a temporary node."""

@@ -500,7 +500,10 @@ def check_paused(server: Server, request: Request) -> Reply:
     """
     if request.session.kind is Kind.REPLICA or request.session.kind is Kind.MIGRATION:
         return PASS
-    if server.paused(writes=request.any("write") or request.any("may_replicate")):
+    writes = request.any("write") or request.any("may_replicate")
+    if writes and server.pauses:
+        server.hold_writes(request.session, 0)
+    if server.paused(writes=writes):
         return LATER
     # SETSLOT writes to the replication stream, whose offset must not advance during a manual failover.
     if server.replication.offset_frozen and request.entry.name == "cluster|setslot":

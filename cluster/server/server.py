@@ -582,6 +582,17 @@ class Server:
         self.pauses.pop(reason, None)
         self.refresh()
 
+    def hold_writes(self, session: Session, duration_ms: int) -> None:
+        """Pauses writes on behalf of a client, or with 0 ends that. Its own next write ends it too, and runs
+        before the paused ones. Unlike CLIENT UNPAUSE, that leaves an operator's pause in force.
+        """
+        reason = f"hold {session.id}"
+        if duration_ms:
+            self.pause(reason, self.clock.monotonic_ms() + duration_ms, everything=False)
+        elif reason in self.pauses:
+            self.unpause(reason)
+            self.runner.retry_soon()
+
     def is_paused_for(self, reason: str) -> bool:
         return reason in self.pauses
 

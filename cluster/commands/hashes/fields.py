@@ -20,6 +20,7 @@ from starling.cluster.store.values.field_table import FieldTable
 from starling.cluster.store.values.hash import Hash
 from starling.cluster.store.values.integers import integer_text
 from starling.cluster.store.values.sampling import random_indexes
+from starling.protocol.archiving import FLOAT_HSET
 from starling.protocol.glob import matcher
 from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.types import OK, Reply
@@ -277,7 +278,7 @@ def _increment_float(ctx: Context, key: bytes, field: bytes, increment: bytes) -
     # Propagate the result, because a replica on another CPU might round differently. HSET clears the field's
     # expiry, so propagate the expiry again too.
     if ctx.propagates():
-        ctx.propagate_instead([[b"HSET", key, field, text], *expiry_commands(key, value, field)])
+        ctx.propagate_instead([[FLOAT_HSET, key, field, text], *expiry_commands(key, value, field)])
     ctx.changed(key, b"hincrbyfloat")
     return text
 

@@ -10,6 +10,7 @@ from starling.cluster.spec.errors import WRONG_TYPE, CommandError
 from starling.cluster.store.key_entry import KeyEntry, put_in, value_in
 from starling.cluster.store.values.integers import integer_text
 from starling.cluster.store.values.string import FloatResult, is_integer
+from starling.protocol.archiving import FLOAT_SET
 from starling.protocol.resp.types import Reply
 
 FLAGS = "WRITE DENYOOM FAST"
@@ -58,7 +59,7 @@ def _add_float(ctx: Context, key: bytes, increment: bytes) -> bytes:
     ctx.db.replace_value(key, stored_float(text))
     ctx.changed(key, b"incrbyfloat")
     if ctx.propagates():  # the result, because long double arithmetic differs between machines
-        ctx.propagate_as([b"SET", key, text, b"KEEPTTL"])
+        ctx.propagate_as([FLOAT_SET, key, text, b"KEEPTTL"])
     return text
 
 

@@ -1,12 +1,20 @@
-"""Answers REPLCONF archive-point, from which an archiver makes restore points (protocol/archiving.py)."""
+"""Answers REPLCONF archive-point and archive-hold, for the archiver and undo (protocol/archiving.py)."""
 
 from __future__ import annotations
 
 from starling.cluster.core.core import Core
 from starling.cluster.core.data.migration_records import unserved_writes
 from starling.cluster.server.server import Server
+from starling.cluster.session.session import Session
+from starling.cluster.spec.command import COMMANDS
 from starling.cluster.spec.options import DIRECTIVES
-from starling.protocol.archiving import ALIASES_DIRECTIVE, REPLAY_DIRECTIVES, NodeState, encode_aliases
+from starling.protocol.archiving import (
+    ALIASES_DIRECTIVE,
+    HOLD_MS_MAX,
+    REPLAY_DIRECTIVES,
+    NodeState,
+    encode_aliases,
+)
 from starling.protocol.gossip import slotset
 from starling.protocol.integers import parse_integer
 from starling.protocol.keyslot import SLOTS
@@ -61,6 +69,19 @@ def answer_point(server: Server, lag: bytes) -> Reply:
     elif state.is_primary:
         state.slots = [[0, SLOTS - 1]]
     return state.encode()
+
+
+def answer_hold(server: Server, session: Session, duration: bytes) -> Reply:
+    """A user who may run scripts can block the node anyway. The archiver's user may not."""
+    duration_ms, user = parse_integer(duration), session.restricted_user
+    if duration_ms is None or not 0 <= duration_ms <= HOLD_MS_MAX:
+        return ErrorReply(b"ERR The hold must last from 0 to %d milliseconds" % HOLD_MS_MAX)
+    if user is not None and not user.allows(COMMANDS[b"eval"], [b"EVAL", b"", b"0"]):
+        return ErrorReply(b"NOPERM Only a user who may run EVAL can hold writes")
+    if server.runner.is_nested() or server.replication.primary is not None:
+        return ErrorReply(b"ERR Only a primary can hold writes, and not inside a transaction")
+    server.hold_writes(session, duration_ms)
+    return OK
 
 
 def _replay_settings(server: Server) -> dict[str, str]:

@@ -12,7 +12,7 @@ from functools import partial
 from starling.cluster.node.clients.connections import ClientConnection
 from starling.cluster.node.replication.admission import older_data, unsupported_release, wrong_primary
 from starling.cluster.node.replication.aof_sender import AofSender
-from starling.cluster.node.replication.archive_points import answer_point, has_data_to_archive
+from starling.cluster.node.replication.archive_points import answer_hold, answer_point, has_data_to_archive
 from starling.cluster.node.replication.channel import ReplicaChannel
 from starling.cluster.node.replication.data_check import DataCheck
 from starling.cluster.node.replication.host import ReplicaHost
@@ -411,6 +411,8 @@ class ReplicaLinks:
             return self._data_check.handle(session, argv[2:])
         if kind == "REPLCONF" and len(argv) == 3 and argv[1].lower() == archiving.POINT_OPTION.encode():
             return answer_point(self._host.server, argv[2])
+        if kind == "REPLCONF" and len(argv) == 3 and argv[1].lower() == archiving.HOLD_OPTION.encode():
+            return answer_hold(self._host.server, session, argv[2])
         channel = self._channel(session)
         if channel is None:
             return NO_REPLY

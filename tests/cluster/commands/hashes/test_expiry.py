@@ -150,7 +150,7 @@ def test_hset_clears_the_expiry_and_increments_keep_it(local: Local) -> None:
     assert run(local, "HTTL h FIELDS 3 a b c") == [-1, 10, 10]
     assert local.written == [
         [b"MULTI"],
-        [b"HSET", b"h", b"c", b"3.5"],
+        [b"HSeT", b"h", b"c", b"3.5"],
         [b"HPEXPIREAT", b"h", b"%d" % (NOW_MS + 10_000), b"FIELDS", b"1", b"c"],
         [b"EXEC"],
     ]

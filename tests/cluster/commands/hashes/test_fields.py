@@ -41,7 +41,7 @@ def test_a_failed_write_does_not_create_the_key(local: Local) -> None:
 def test_hincrbyfloat_is_propagated_as_hset(local: Local) -> None:
     assert local.call("HINCRBYFLOAT", "h", "f", "10.50") == b"10.5"
     assert local.call("HINCRBYFLOAT", "h", "f", "0.1") == b"10.6"
-    assert local.written[-1] == [b"HSET", b"h", b"f", b"10.6"]
+    assert local.written[-1] == [b"HSeT", b"h", b"f", b"10.6"]
 
 
 def test_random_fields(local: Local) -> None:

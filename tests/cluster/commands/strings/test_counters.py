@@ -17,7 +17,7 @@ def test_integer_increments_are_propagated_verbatim(local: Local) -> None:
 def test_incrbyfloat_is_propagated_as_set(local: Local) -> None:
     local.call("SET", "k", "10.5", "PX", 1000)
     assert local.call("INCRBYFLOAT", "k", "0.1") == b"10.6"
-    assert local.written[-1] == [b"SET", b"k", b"10.6", b"KEEPTTL"]
+    assert local.written[-1] == [b"SeT", b"k", b"10.6", b"KEEPTTL"]
     assert local.events[-1][1] == b"incrbyfloat"
     assert local.call("PTTL", "k") == 1000
 
