@@ -230,8 +230,7 @@ def undo_a_flush_and_a_mass_deletion(site):
         assert site.call("a", "FLUSHALL") == ["OK"]
         with repeating(site.write, 0.05):
             _await_point(site)
-            site.follow(UNDO, "Undo a flush", 1, archive="archive")
-            site.follow(UNDO, "Undo a flush", 2, typed="y", **_logged(site, "FLUSHALL"))
+            site.follow(UNDO, "Undo a flush", typed="y", archive="archive")
             assert site.call("a", "DEL", *orders) == ["300"]
             _await_point(site)
             site.follow(UNDO, "Undo a mass deletion", 1, archive="archive")

@@ -22,13 +22,14 @@ from starling.tools.lib.console.times import parse_duration_ms, parse_period_ms
 from starling.tools.lib.console.units import first_few
 from starling.tools.lib.errors import AdminError
 lazy from starling.tools.archive.keeping import set_retention
-lazy from starling.tools.archive.log import period, selected, show_log
+lazy from starling.tools.archive.log import selected, show_log
 lazy from starling.tools.archive.process import record
 lazy from starling.tools.archive.summary import Summary
 lazy from starling.tools.archive.timeline import show_timeline, timeline
 lazy from starling.tools.archive.verification import age_fault, find_faults
 lazy from starling.tools.lib.archiver.starting import Settings
 lazy from starling.tools.lib.archives.catalog import Catalog, now_ms, open_catalog
+lazy from starling.tools.lib.archives.selection import CommandFilter, period
 lazy from starling.tools.lib.bulk.running import rare_collections
 lazy from starling.tools.lib.nodes.layout import Nodes
 lazy from starling.tools.lib.nodes.standalone import member_address
@@ -123,12 +124,12 @@ def log(
         bool, typer.Option("--json", help="Print a line of JSON for each write, or one for the summary.")
     ] = False,
 ) -> None:
-    """Print the writes of a period, and count them by kind and time."""
+    """Print the writes of a period with their ids, and count them by kind and time."""
     wanted_ms = parse_period_ms(start, end)
-    names = {os.fsencode(each).upper() for each in command or ()}
+    wanted = CommandFilter([*map(os.fsencode, command or ())], [*map(os.fsencode, match or ())])
     with _catalog(place) as catalog, rare_collections():
         from_ms, to_ms = period(catalog, *wanted_ms)
-        batches = selected(catalog, from_ms, to_ms, [*map(os.fsencode, match or ())], names)
+        batches = selected(catalog, from_ms, to_ms, wanted)
         show_log(batches, Summary(from_ms, to_ms), only_summary=summary, as_json=as_json)
 
 

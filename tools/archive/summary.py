@@ -6,6 +6,7 @@ import re
 from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass, field
+from itertools import chain
 from typing import Any
 
 from starling.tools.lib.archives.catalog import show_time
@@ -13,8 +14,13 @@ from starling.tools.lib.archives.writes import Writes, only_key, written_keys
 from starling.tools.lib.console.quoting import quoted
 from starling.tools.lib.console.units import counted, show_duration
 
-_PREFIX = re.compile(rb"[^:]{0,64}+:(?:[^:\d]{0,64}+:){0,3}|\D{0,64}").match
-"""The parts of a key before the first that looks like an id."""
+_WORDS = rb"(?:[^:\d]{0,64}+:)"
+_PREFIX = re.compile(
+    rb"[^:]{0,64}+:v?\d:(?:%b{1,3}|(?:[^:.\d]{1,64}+\.){0,4})|[^:]{0,64}+:%b{0,3}|\D{0,64}" % (_WORDS, _WORDS)
+).match
+"""The parts of a key before the first that looks like an id. Django's version in `:1:page:7` is none."""
+_VERSIONED = re.compile(rb"([^:]*+:)(v?\d):").match
+_VERSIONS_MAX = 2
 _KINDS_MAX = 1000
 _ROWS_MAX = 40
 _STEPS_MAX = 30
@@ -40,10 +46,10 @@ class Summary:
 
     def add(self, writes: Writes) -> None:
         names: list[Any] = []
-        for argv in writes.commands:
+        for _, command, argv in chain.from_iterable(writes.writes):
             at = only_key(argv[0])
             key = argv[at] if at else next(iter(written_keys(argv)), None)
-            names.append((argv[0], key and _PREFIX(key)[0]))  # type: ignore[index]
+            names.append((command, key and _PREFIX(key)[0]))  # type: ignore[index]
         step = writes.time_ms // self._step_ms
         for name, count in Counter(names).items() if len(names) > 1 else [(names[0], 1)]:
             kind = self._kinds.get(name) or self._new_kind(name[0], name[1], writes.time_ms)
@@ -58,8 +64,24 @@ class Summary:
                 prefix = b""
         return self._kinds.setdefault((command, prefix), _Kind(time_ms))
 
+    def _merge_ids(self) -> None:
+        """A digit in the second part of a key is an id, and no version, if that part has many values."""
+        found = {name: _VERSIONED(name[1] or b"") for name in self._kinds}
+        versions = Counter(head for head, _ in {each.groups() for each in found.values() if each})
+        with_ids = {prefix for _, prefix in found} - {b":"}
+        for name, parts in found.items():
+            if parts and (versions[parts[1]] > _VERSIONS_MAX or parts[1] in with_ids):
+                kind = self._kinds.pop(name)
+                merged = self._kinds.setdefault((name[0], parts[1]), _Kind(kind.first_ms))
+                merged.first_ms, merged.last_ms = (
+                    min(merged.first_ms, kind.first_ms),
+                    max(merged.last_ms, kind.last_ms),
+                )
+                merged.steps += kind.steps
+
     def as_json(self) -> dict[str, Any]:
         """The kinds without keys come first, since one flush matters more than many other writes."""
+        self._merge_ids()
         ranked = sorted(
             self._kinds.items(), key=lambda each: (each[0][1] is not None, -each[1].steps.total())
         )

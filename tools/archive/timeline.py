@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from starling.tools.lib.archives import names
-from starling.tools.lib.archives.catalog import IDLE_MS, Catalog, Span, show_time
+from starling.tools.lib.archives.catalog import Catalog, Span, show_time
 from starling.tools.lib.archives.given_up import given_up
 from starling.tools.lib.archives.objects import hole_in
 from starling.tools.lib.archives.points import choose_shares, stale_slots
+from starling.tools.lib.archives.selection import open_gap
 from starling.tools.lib.console.output import say
 from starling.tools.lib.console.units import counted, show_bytes, show_duration
 from starling.tools.lib.nodes.slots import show_slots
@@ -55,16 +56,6 @@ def _cause(catalog: Catalog, before: Span, after: Span) -> str:
         return "the clocks were set back"
     hole = hole_in(catalog.extents, before.last.number, after.first.number)
     return "" if hole is None else catalog.hole(hole)
-
-
-def open_gap(catalog: Catalog, span: Span, now_ms: int) -> str:
-    """Returns why no point follows the newest span, or "" if one may still come."""
-    newest = catalog.newest() or span.last
-    if newest.is_final:
-        return "the archiver has stopped"
-    if now_ms - newest.time_ms > IDLE_MS + 2 * newest.tolerance_ms:
-        return "the archiver has stored nothing since"
-    return newest.problem
 
 
 def show_timeline(catalog: Catalog, now_ms: int) -> None:

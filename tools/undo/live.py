@@ -1,38 +1,58 @@
-"""Compares the changed keys with the live ones, and writes each only if it is still as it was then read.
+"""Writes wanted values to the live keys, but only if those still have the actual values.
 
-A key's *guard* is the SHA-1 of its DUMP and expiry. A script checks it and writes in one step, so no write of
-a client can get in between. Unlike WATCH, that can be pipelined, redirected and repeated.
+A key's *guard* is the SHA-1 of its DUMP and expiry. A script checks the guards of a unit's keys and writes
+them in one step, so no client sees half of it. Unlike WATCH, that can be pipelined, redirected and repeated.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterable, Iterator
 from hashlib import sha1
-from itertools import groupby, islice
-from operator import itemgetter
-from typing import Any
+from itertools import groupby
 
-from starling.protocol.rdb.decode import parse_payload
-from starling.tools.lib.bulk.reading.inputs import Inputs, Key
-from starling.tools.lib.bulk.writing.passes import BATCH_KEYS, Passes
-from starling.tools.lib.bulk.writing.router import Request, Sender
+from starling.protocol.archiving import UNDO_RENAME, UNDO_RESTORE, UNDO_SET, UNDO_UNLINK
+from starling.tools.lib.bulk.writing.large_values import (
+    LARGE_BYTES,
+    LargeTransfer,
+    LargeValue,
+    needs_pieces,
+    temporary_name,
+)
+from starling.tools.lib.bulk.writing.passes import BATCH_KEYS
+from starling.tools.lib.bulk.writing.router import Request, Router
 from starling.tools.lib.bulk.writing.target import Target
-from starling.tools.lib.bulk.writing.values import MISSING
+from starling.tools.lib.bulk.writing.values import EXPIRY_SLACK_MS, MISSING
 from starling.tools.lib.client.connection import ServerError, checked
-from starling.tools.lib.console.stages import Stage
-from starling.tools.undo.changes import Action, Change, Changes
-from starling.tools.undo.states import State, describe
+from starling.tools.undo.key_list import Action
+from starling.tools.undo.plan import Unit
+from starling.tools.undo.store import Row, expiry_and_weight
+from starling.tools.undo.values import Value, are_equal
+from starling.tools.undo.workspace import Workspace
 
 COMMANDS = ("DUMP", "PEXPIRETIME", "EVAL", "SET", "RESTORE", "UNLINK", "RENAME")
 _SCRIPT = b"""
-local held = (redis.call('DUMP', KEYS[1]) or '') .. string.format('%.0f', redis.call('PEXPIRETIME', KEYS[1]))
-if redis.sha1hex(held) ~= ARGV[1] then return false end
-return redis.call(unpack(ARGV, 2))
+local selected, writes, at = ARGV[1], {}, 1
+local function use(database)
+    if database ~= selected then redis.call('SELECT', database) end
+    selected = database
+end
+while at < #ARGV do
+    local key, guard, write = ARGV[at + 1], ARGV[at + 2], {unpack(ARGV, at + 4, at + 3 + ARGV[at + 3])}
+    use(ARGV[at])
+    local expiry = string.format('%.0f', redis.call('PEXPIRETIME', key))
+    if guard ~= '' and redis.sha1hex((redis.call('DUMP', key) or '') .. expiry) ~= guard then return false end
+    if write[2] ~= key and redis.call('PEXPIRETIME', write[2]) == -2 then return false end
+    writes[#writes + 1] = {selected, write}
+    at = at + 4 + #write
+end
+for _, each in ipairs(writes) do
+    use(each[1])
+    redis.call(unpack(each[2]))
+end
+return 1
 """
-_ANY = b"any"
-"""The guard of a key that is overwritten whatever it holds."""
-_NEVER = b"never"
-"""A guard that always fails."""
+"""Each key has its database, name and guard, and then the length and the arguments of its write."""
+_BATCH_BYTES = 2 << 20
 
 
 def _guard(payload: bytes | None, expire_ms: int) -> bytes:
@@ -42,91 +62,114 @@ def _guard(payload: bytes | None, expire_ms: int) -> bytes:
 _ABSENT = _guard(None, MISSING)
 
 
-class LiveKeys(Sender):
-    """As a Sender, it adds the guards to the requests of the restore's writer."""
+class LiveKeys:
+    """`written` counts the keys that it has changed."""
 
-    def __init__(
-        self, changes: Changes, old: Inputs, target: Target, router: Sender, *, overwrite: bool
-    ) -> None:
-        self._changes, self._old, self._target, self._router = changes, old, target, router
-        self._overwrites = overwrite
-        self._guards: dict[tuple[int, bytes], bytes] = {}
-        """Those of the keys that are being written, by database and name."""
+    def __init__(self, keys: Workspace, target: Target, router: Router) -> None:
+        self.written = 0
+        self._keys, self._target, self._router = keys, target, router
+        self._staged: list[Row] = []
 
-    def decide(self, stage: Stage, *, rewritten: bool = False) -> None:
-        """Reads the keys that are not done, and chooses their actions."""
-        for database, batch in self._changes.undecided(rewritten=rewritten):
-            requests = [(name, each.key) for each in batch for name in (b"DUMP", b"PEXPIRETIME")]
-            slots = [each.slot for each in batch for _ in range(2)]
-            replies = checked(self._router.start(database, slots, requests)())
-            now_ms, rows = self._target.now_ms(), []
-            for change, payload, expire_ms in zip(batch, replies[::2], replies[1::2], strict=True):
-                digest = describe(parse_payload(payload), self._changes.now_ms).digest if payload else b""
-                action = self._action(change, State(digest, max(expire_ms, 0)), now_ms)
-                guard = _ANY if self._overwrites else _guard(payload, expire_ms)
-                rows.append((action, guard, database, change.key))
-            self._changes.decide(rows)
-            stage.keys += len(batch)
+    def write(self, units: Iterable[Unit], *, is_guarded: bool = True, in_pieces: bool = True) -> int:
+        """Returns the number of units that a guard has stopped, whose rows it marks as tried."""
+        failures = 0
+        for database, batch in _batches(units):
+            rows = [row for unit in batch for row in unit]
+            guards = self._guards(rows) if is_guarded else dict.fromkeys((row.id for row in rows), b"")
+            ready = [unit for unit in batch if all(row.id in guards for row in unit)]
+            for row in rows:
+                row.is_tried = True
+            try:
+                requests = [self._request(unit, guards, in_pieces=in_pieces) for unit in ready]
+                replies = (
+                    self._router.start(database, [unit[0].slot for unit in ready], requests)()
+                    if ready
+                    else []
+                )
+            finally:
+                while self._staged:
+                    row = self._staged.pop()
+                    self._router.run(row.database, row.slot, [(b"UNLINK", temporary_name(row.key))])
+            failures += len(batch) - sum(map(self._finish, ready, replies, strict=True))
+            self._keys.update(rows)
+        return failures
 
-    def _action(self, change: Change, live: State, now_ms: int) -> Action:
-        returns = change.old.exists_at(now_ms)
-        if live == change.old or not (live.digest or returns):
-            return Action.NONE
-        if change.is_rewritten or not change.new.explains(live, now_ms):
-            if change.old.explains(live, now_ms):
-                return Action.NONE
-            if not self._overwrites:
-                return Action.CONFLICT
-        return Action.RESTORE if returns else Action.DELETE
-
-    def write(self, stage: Stage) -> None:
-        """A key whose guard has failed is not done. Deletions come first, because they free memory."""
-        for database, rows in groupby(self._changes.pending(Action.DELETE), itemgetter(1)):
-            while batch := [*islice(rows, BATCH_KEYS)]:
-                self._guards = {(database, key): guard for _, _, key, _, guard in batch}
-                requests = [(b"UNLINK", key) for _, key in self._guards]
-                checked(self.start(database, [slot for *_, slot, _ in batch], requests)())
-                stage.keys += len(batch)
-        self._guards = {}
-        Passes(self._old, self, self._target, self).write(stage, replace=True)
-
-    def selected_keys(self) -> Iterator[tuple[int, Key]]:
-        keys, read = self._old.all_keys(), 0
-        for position, database, name, _, guard in self._changes.pending(Action.RESTORE):
-            self._guards[database, name] = guard
-            yield next(islice(keys, position - read, None))
-            read = position + 1
-
-    def start(self, database: int, slots: list[int], requests: Sequence[Request]) -> Callable[[], list[Any]]:
-        guarded = [self._guarded(database, each) for each in requests]
-        wait = self._router.start(database, slots, [request for _, request in guarded])
-
-        def finish() -> list[Any]:
-            replies, self.retries = wait(), self._router.retries
-            written = sorted(
-                key
-                for (key, _), reply in zip(guarded, replies, strict=True)
-                if key is not None and reply is not None and not isinstance(reply, ServerError)
+    def _guards(self, rows: list[Row]) -> dict[int, bytes]:
+        """Returns those of the keys that have their actual values. A missing key needs no reading."""
+        guards, store = {row.id: _ABSENT for row in rows if row.actual is None}, self._keys.store
+        for database, group in groupby((row for row in rows if row.actual), lambda row: row.database):
+            some = [*group]
+            requests = [(name, row.key) for row in some for name in (b"DUMP", b"PEXPIRETIME")]
+            replies = checked(
+                self._router.start(database, [row.slot for row in some for _ in range(2)], requests)()
             )
-            self._changes.finish(database, written)
-            for key in written:
-                del self._guards[database, key]
-            return replies
+            now_ms = self._target.now_ms()
+            for row, payload, expire_ms in zip(some, replies[::2], replies[1::2], strict=True):
+                live = Value(payload, max(expire_ms, 0), 0) if payload else None
+                if are_equal(live, store.read(row.actual), now_ms, EXPIRY_SLACK_MS):
+                    guards[row.id] = _guard(payload, expire_ms)
+        return guards
 
-        return finish
+    def _request(self, unit: Unit, guards: dict[int, bytes], *, in_pieces: bool) -> Request:
+        writes = [self._write_of(row, in_pieces=in_pieces) for row in unit]
+        if len(unit) == 1 and guards[unit[0].id] == _ABSENT:  # After a flush, most keys need no script.
+            if writes[0][0] == UNDO_SET:
+                return *writes[0], b"NX"
+            if writes[0][0] == UNDO_RESTORE:
+                return writes[0][:-1]
+        # A script may also use other keys of its node, but only the declared ones are routed.
+        keys = [row.key for row in unit if (row.database, row.slot) == (unit[0].database, unit[0].slot)]
+        arguments = (
+            each
+            for row, write in zip(unit, writes, strict=True)
+            for each in (row.database, row.key, guards[row.id], len(write), *write)
+        )
+        return b"EVAL", _SCRIPT, len(keys), *keys, *arguments
 
-    def _guarded(self, database: int, request: Request) -> tuple[bytes | None, Request]:
-        """Returns the key if the request is the one that changes it. A large value is renamed at the end."""
-        name = request[0]
-        if name not in (b"SET", b"RESTORE", b"UNLINK", b"RENAME"):
-            return None, request
-        keys = request[2:0:-1] if name == b"RENAME" else request[1:2]
-        key = keys[0]
-        assert isinstance(key, bytes)
-        # After an error, a large value may be built and renamed again although its key is done.
-        guard = self._guards.get((database, key), _NEVER if name == b"RENAME" else None)
-        if guard is None or guard == _ANY:
-            return (key if guard else None), request
-        if guard == _ABSENT and name in (b"SET", b"RESTORE"):  # After a flush, most keys need no script.
-            return key, (*request, b"NX") if name == b"SET" else request[:-1]
-        return key, (b"EVAL", _SCRIPT, len(keys), *keys, guard, *request)
+    def _write_of(self, row: Row, *, in_pieces: bool) -> Request:
+        value = self._keys.store.read(row.wanted)
+        if value is None or 0 < value.expire_ms <= self._target.now_ms():
+            row.wanted = None
+            return UNDO_UNLINK, row.key
+        limit_bytes = LARGE_BYTES if in_pieces else self._target.request_limit.size_bytes // 2
+        if len(value.data) > limit_bytes and needs_pieces(record := value.record(), len(value.data)):
+            name = temporary_name(row.key)
+            large = LargeValue(row.database, name, value.expire_ms, lambda: iter([record]), ())
+            self._staged.append(row)
+            LargeTransfer(self._router, self._target, large).write(replace=True)
+            return UNDO_RENAME, name, row.key
+        if value.is_string:
+            return UNDO_SET, row.key, value.data, *((b"PXAT", value.expire_ms) if value.expire_ms else ())
+        return UNDO_RESTORE, row.key, value.expire_ms, value.data, b"ABSTTL", b"REPLACE"
+
+    def _finish(self, unit: Unit, reply: object) -> bool:
+        """Returns False if a guard has failed."""
+        if isinstance(reply, ServerError) and reply.code != "BUSYKEY":
+            if reply.code != "ERR" or len({row.slot for row in unit}) == 1:
+                raise reply
+            unit[0].reason = f"its keys are no longer on one shard: {reply.reply}"
+        elif reply is None or isinstance(reply, ServerError):
+            return False
+        else:
+            self.written += len(unit)
+            for row in unit:
+                row.outcome = str(Action.RESTORE if row.wanted else Action.DELETE)
+                row.actual, row.differs, row.is_affected = row.wanted, False, True
+        return True
+
+
+def _batches(units: Iterable[Unit]) -> Iterator[tuple[int, list[Unit]]]:
+    """The units of a batch begin in the same database."""
+    for database, group in groupby(units, lambda unit: unit[0].database):
+        batch: list[Unit] = []
+        size_bytes = 0
+        for unit in group:
+            batch.append(unit)
+            size_bytes += sum(
+                expiry_and_weight(it)[1] for row in unit for it in (row.actual, row.wanted) if it
+            )
+            if len(batch) == BATCH_KEYS or size_bytes > _BATCH_BYTES:
+                yield database, batch
+                batch, size_bytes = [], 0
+        if batch:
+            yield database, batch

@@ -1,15 +1,12 @@
-"""Implements `starling undo`.
+"""Implements `starling undo`. docs/internals/undo.md has the design.
 
-It replays the archive up to both ends of the period, and compares the results. So it needs to understand no
-command, and slot moves and failovers make no difference. It keeps no state between runs: a key that has its
-earlier state needs nothing, so an interrupted run can be repeated.
+It keeps no state between runs. Its own writes are marked in the archive, so a run can be repeated.
 """
 
 from __future__ import annotations
 
 import shlex
-import tempfile
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable
 from contextlib import ExitStack, closing, suppress
 from dataclasses import dataclass
 from functools import partial
@@ -19,45 +16,53 @@ from starling.protocol.search_definitions import Definitions
 from starling.tools.lib.archiver.connections import recognize
 from starling.tools.lib.archiver.opening import is_archive_of
 from starling.tools.lib.archives.catalog import Catalog, now_ms, open_catalog, show_time
-from starling.tools.lib.archives.download import download_chosen
-from starling.tools.lib.archives.points import choose_shares
-from starling.tools.lib.archives.replay import restore_files
-from starling.tools.lib.archives.writes import writes_after
+from starling.tools.lib.archives.selection import CommandFilter, period
 from starling.tools.lib.bulk.indexes import definitions as indexes
 from starling.tools.lib.bulk.indexes.builds import await_builds
-from starling.tools.lib.bulk.reading.inputs import InputFile, Inputs, Key
 from starling.tools.lib.bulk.writing.router import Router
 from starling.tools.lib.bulk.writing.target import Target
 from starling.tools.lib.client.connection import show
 from starling.tools.lib.console.output import out, say
 from starling.tools.lib.console.stages import Stage
-from starling.tools.lib.console.units import counted
+from starling.tools.lib.console.units import counted, first_few
 from starling.tools.lib.errors import AdminError
-from starling.tools.lib.files.temporary import sqlite_space, temporary_space
+from starling.tools.lib.files.temporary import sqlite_space
 from starling.tools.lib.nodes.layout import Nodes
 from starling.tools.lib.nodes.preflight import require_commands
 from starling.tools.lib.nodes.retry import await_target
 from starling.tools.lib.storage.locations import Location
-from starling.tools.undo.changes import Action, Changes
-from starling.tools.undo.key_list import create_list, read_list, write_list
+from starling.tools.undo.following import Follower
+from starling.tools.undo.key_list import Action, create_list, write_list
 from starling.tools.undo.live import COMMANDS, LiveKeys
-from starling.tools.undo.period import boundary, current_point, require_no_gap
+from starling.tools.undo.naming import FLUSHES, Naming
+from starling.tools.undo.period import checked_period, current_point, last_flush
+from starling.tools.undo.plan import Plan, Totals
+from starling.tools.undo.replay import DEPENDENT, Dependents, Replay
+from starling.tools.undo.rounds import Rounds
+from starling.tools.undo.start import Start
+from starling.tools.undo.store import KeyStore
+from starling.tools.undo.survey import Survey, show_progress
 
-_ROUNDS = 4
 _BUILD_S = 600
+_SHOWN = 5
+_HEADINGS = {
+    Action.RESTORE: "To restore",
+    Action.DELETE: "To delete, since they were new or would have expired",
+    Action.CONFLICT: "Left alone, as conflicts",
+    Action.NONE: "Already as without the writes",
+}
 
 
 @dataclass
 class UndoOptions:
-    """The flags of `starling undo`."""
+    """The flags of `starling undo`. The run gives `naming` its period."""
 
-    from_ms: int
-    to_ms: int
-    patterns: Sequence[bytes] = ()
-    keys_path: Path | None = None
+    naming: Naming
+    from_ms: int | None = None
+    to_ms: int | None = None
+    last_flush: bool = False
     list_path: Path | None = None
-    overwrite: bool = False
-    only_deleted: bool = False
+    dependents: Dependents = Dependents.CONFLICT
 
 
 class Undo:
@@ -67,42 +72,49 @@ class Undo:
         self.has_written = False
         self._nodes, self._location, self._options = nodes, location, options
         self._target = await_target(partial(Target, nodes))
-        self._read_ms = 0
-        """Up to when the writes after the period are known."""
 
     def run(self, confirm: Callable[[str], None]) -> None:
         """Raises AdminError, or OSError for the storage and the lists."""
         options = self._options
         with ExitStack() as stack:
             stack.enter_context(sqlite_space("the changed keys"))
-            changes = stack.enter_context(closing(Changes(self._target.now_ms())))
-            if options.keys_path is not None:
-                changes.choose(read_list(options.keys_path))
             catalog = self._checked_catalog()
-            path = create_list(options.list_path)
-            stack.callback(_remove_if_empty, path)
-            old, requests = self._compare(catalog, changes, stack)
-            router = stack.enter_context(closing(await_target(partial(Router, self._nodes, say))))
-            live = LiveKeys(changes, old, self._target, router, overwrite=options.overwrite)
-            self._note_later_writes(changes)
-            with Stage(out, "reading the live keys") as stage:
-                live.decide(stage)
-            write_list(path, changes.listed())
-            count = self._announce(changes, requests, path)
+            self._path = create_list(options.list_path)
+            stack.callback(_remove_if_empty, self._path)
+            if not (survey := self._survey(catalog)).counts:
+                times = f"from {show_time(options.naming.from_ms)} to {show_time(options.naming.to_ms)}"
+                say(
+                    f"There is nothing to undo: no write {times} fits. `starling archive log` shows them all."
+                )
+                return
+            start = Start(catalog, survey, stack.enter_context(closing(KeyStore())))
+            self._keys, self._replay = (
+                start.workspace,
+                Replay(options.naming, survey, start, options.dependents),
+            )
+            follower = stack.enter_context(
+                closing(Follower(self._location, self._target, self._nodes.access, self._replay, start.point))
+            )
+            with Stage(out, "replaying") as stage:
+                stage.detail = lambda: show_progress(follower.point)
+                follower.read_archive()
+            totals, requests = self._list(), self._dropped_indexes(start)
+            count = self._announce(totals, requests)
             if not (count or requests):
-                left = changes.findings(Action.CONFLICT).count
+                left = totals.keys[Action.CONFLICT].count
                 damaged = f"Nothing was undone: {counted(left, 'key')} may still be damaged."
                 say(damaged if left else "There is nothing to undo.")
                 return
-            await_target(
-                lambda: self._target.require_memory(self._nodes.layout(), changes.growth(), adds=True)
-            )
+            await_target(lambda: self._target.require_memory(self._nodes.layout(), totals.growth, adds=True))
             confirm(f"Change {counted(count, 'key')} of {show(self._nodes.entry)}?")
-            self._write(changes, live, path)
+            self._write(
+                follower, stack.enter_context(closing(await_target(partial(Router, self._nodes, say))))
+            )
         self._create_indexes(requests)
 
     def _checked_catalog(self) -> Catalog:
-        options = self._options
+        """It also sets the period."""
+        options, naming = self._options, self._options.naming
         newest = open_catalog(self._location).newest()
         if newest is not None and not is_archive_of(await_target(partial(recognize, self._nodes)), newest):
             raise AdminError(
@@ -110,126 +122,104 @@ class Undo:
             )
         for primary in await_target(self._target.primaries):
             require_commands(primary, COMMANDS)
-        if options.to_ms > now_ms():
-            raise AdminError(f"{show_time(options.to_ms)} is in the future")
-        if (point := current_point(self._location, self._target)) is None:
-            say("warning: the archive lacks the latest writes, so only changed values show them")
+        times_ms = options.from_ms, options.to_ms
+        if (latest_ms := max(each or 0 for each in times_ms)) > now_ms():
+            raise AdminError(f"{show_time(latest_ms)} is in the future")
+        point, catalog = current_point(self._location, self._target), open_catalog(self._location)
+        if point is None:
+            say("warning: the archive lacks the latest writes, so the keys that they changed are conflicts")
         else:  # An idle cluster gets few points.
-            options.from_ms, options.to_ms = (
-                min(it, point.time_ms) for it in (options.from_ms, options.to_ms)
+            times_ms = (
+                times_ms[0] and min(times_ms[0], point.time_ms),
+                times_ms[1] and min(times_ms[1], point.time_ms),
             )
-        self._read_ms, catalog = options.to_ms, open_catalog(self._location)
-        require_no_gap(catalog, options.from_ms, options.to_ms)
-        boundary(catalog, options.to_ms, is_end=True)  # It may be refused, and a replay takes long.
+        if options.last_flush:
+            naming.from_ms, naming.to_ms = period(catalog, *last_flush(catalog))
+        elif naming.ids and times_ms == (None, None):
+            own_ms = [int(each.partition("-")[0]) for each in naming.ids]
+            naming.from_ms, naming.to_ms = period(catalog, min(own_ms), max(own_ms))
+        else:
+            naming.from_ms, naming.to_ms = checked_period(catalog, *times_ms)
         return catalog
 
-    def _compare(
-        self, catalog: Catalog, changes: Changes, stack: ExitStack
-    ) -> tuple[Inputs, indexes.Requests]:
-        """Returns the files of the period's start, and the indexes that the period has dropped."""
-        old = self._add_keys(catalog, changes, stack, is_end=False)
-        with ExitStack() as briefly:
-            remaining = Definitions(self._add_keys(catalog, changes, briefly, is_end=True).index_requests())
-        changes.compare(only_deleted=self._options.only_deleted)
-        before = Definitions(old.index_requests() if self._options.keys_path is None else [])
-        if dropped := before.indexes.keys() - remaining.indexes.keys():
-            dropped -= {*await_target(lambda: self._target.primaries()[0].call("FT._LIST"))}
-        return old, [each for each in before.requests if each[1 + (each[0] == b"FT.ALIASADD")] in dropped]
+    def _survey(self, catalog: Catalog) -> Survey:
+        naming = self._options.naming
+        links_writes = self._options.dependents is Dependents.DISCARD
+        survey = Survey(naming, catalog, links_writes=links_writes)
+        is_period = not (naming.commands.names or naming.ids or naming.only_deleted)
+        if is_period and {naming.from_ms, naming.to_ms} <= survey.flushes_ms:
+            say("Both times are those of flushes, so the other writes of the period stay.")
+            naming.commands = CommandFilter(FLUSHES, naming.commands.patterns)
+            survey = Survey(naming, catalog, links_writes=links_writes)
+        if missing := sorted({*naming.ids} - survey.found_ids):
+            raise AdminError(f"no write that fits the other options has the id {first_few(missing, _SHOWN)}")
+        if survey.counts:
+            kinds = [f"{count:,} {name.decode('latin-1')}" for name, count in survey.counts.most_common()]
+            times = f"from {show_time(survey.first_ms)} to {show_time(survey.last_ms)}"
+            say(f"The bad writes, {times}: {first_few(kinds, _SHOWN)}.")
+        return survey
 
-    def _add_keys(self, catalog: Catalog, changes: Changes, stack: ExitStack, *, is_end: bool) -> Inputs:
-        time_ms, patterns = self._options.to_ms if is_end else self._options.from_ms, self._options.patterns
-        with temporary_space("the restore point"):
-            folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="starling-")))
-        point = download_chosen(catalog, partial(boundary, catalog, time_ms, is_end=is_end), folder)
-        if point.time_ms != time_ms:
-            verb = "ends" if is_end else "begins"
-            say(
-                f"The period {verb} at the restore point {show_time(point.time_ms)}, since slots were moving."
-            )
-        shares = choose_shares(point.shards)
-        inputs = Inputs(restore_files(shares, folder, patterns), None, patterns)
+    def _plan(self) -> Plan:
+        self._keys.save()
+        return Plan(self._keys.store, self._replay.together, self._target.now_ms())
 
-        def matching(file: InputFile) -> Iterator[tuple[int, tuple[int, Key]]]:
-            for position, each in enumerate(inputs.keys(file), stage.keys):
-                stage.keys = position + 1
-                if not patterns or inputs.matches(each[1].key):
-                    yield position, each
+    def _list(self) -> Totals:
+        write_list(self._path, self._plan().lines(totals := Totals()))
+        return totals
 
-        with Stage(out, f"reading the keys of {show_time(point.time_ms)}", inputs.total_bytes) as stage:
-            stage.done_bytes = lambda: inputs.done_bytes
-            for share, file in zip(shares, inputs.files, strict=True):
-                file.check()
-                changes.add(share.shard.stream, matching(file), is_end=is_end)
-        return inputs
+    def _dropped_indexes(self, start: Start) -> indexes.Requests:
+        if start.indexes is None or not start.indexes.requests([]):
+            return []
+        return start.indexes.requests(await_target(lambda: self._target.primaries()[0].call("FT._LIST")))
 
-    def _note_later_writes(self, changes: Changes) -> None:
-        since_ms = self._read_ms
-        with Stage(out, "reading the later writes") as stage:
-            try:
-                for point, batches in writes_after(open_catalog(self._location), since_ms):
-                    for writes in batches:
-                        changes.note_later(writes)
-                        stage.keys += len(writes.commands)
-                    self._read_ms = max(self._read_ms, point.time_ms)
-            except AdminError as error:
-                say(f"warning: after {show_time(self._read_ms)}, only changed values show a write: {error}")
-
-    def _announce(self, changes: Changes, requests: indexes.Requests, path: Path) -> int:
+    def _announce(self, totals: Totals, requests: indexes.Requests) -> int:
         """Returns the number of keys to write."""
-        texts = {
-            Action.RESTORE: "To restore",
-            Action.DELETE: "To delete, since they were new or would have expired",
-            Action.CONFLICT: "Left alone, since they were written again after the period (see --overwrite)",
-            Action.NONE: "Already as before the period",
-        }
-        found = {action: changes.findings(action) for action in texts}
-        say(
-            *(
-                f"{texts[it]}: {counted(each.count, 'key')}: {each}."
-                for it, each in found.items()
-                if each.count
-            )
-        )
-        for action in (Action.RESTORE, Action.DELETE):
-            if (losing := changes.findings(action, rewritten=True)).count:
-                say(f"warning: to {action} {counted(losing.count, 'key')} discards later writes: {losing}.")
+        for action, heading in _HEADINGS.items():
+            if (found := totals.keys[action]).count:
+                say(f"{heading}: {counted(found.count, 'key')}: {found}.")
+        _explain_conflicts(totals)
+        if count := self._replay.discarded:
+            say(f"warning: this discards {counted(count, 'later write')} that depended on the bad ones.")
+        if count := self._replay.expirations:
+            say(f"This leaves out {counted(count, 'expiration')}. To undo a wrong TTL, name what set it.")
         if count := len(Definitions(requests).indexes):
             say(f"To create again: {counted(count, 'search index', 'search indexes')}.")
-        if path.stat().st_size:
-            say(f"The whole list is in {path}.")
-        return found[Action.RESTORE].count + found[Action.DELETE].count
+        if self._path.stat().st_size:
+            say(f"The whole list is in {self._path}.")
+        return totals.keys[Action.RESTORE].count + totals.keys[Action.DELETE].count
 
-    def _write(self, changes: Changes, live: LiveKeys, path: Path) -> None:
+    def _write(self, follower: Follower, router: Router) -> None:
         current_point(self._location, self._target)
-        self._note_later_writes(changes)
-        began_ms, histories = self._read_ms + 1, await_target(self._target.histories)
+        follower.read_archive()
+        began_ms, histories = follower.point.time_ms, await_target(self._target.histories)
         say(f"The undo begins at {show_time(began_ms)}.")
+        live = LiveKeys(self._keys, self._target, router)
+        overwrites = self._options.dependents is Dependents.DISCARD
+        self.has_written = True
         try:
             with Stage(out, "undoing") as stage:
-                live.decide(Stage(out, ""), rewritten=True)
-                self.has_written = True
-                for _ in range(_ROUNDS):
-                    live.write(stage)
-                    live.decide(Stage(out, ""))
-            changes.give_up()
+                stage.detail = lambda: counted(live.written, "key")
+                Rounds(self._keys, follower, live, router, self._plan, overwrites=overwrites).run()
         finally:
-            write_list(path, changes.listed())
-        restored, deleted = (changes.findings(each).count for each in (Action.RESTORE, Action.DELETE))
+            follower.close()
+            totals = self._list()
+        restored, deleted = (totals.keys[each].count for each in (Action.RESTORE, Action.DELETE))
         say(f"Restored {counted(restored, 'key')}, and deleted {deleted:,}.")
-        if (conflicts := changes.findings(Action.CONFLICT)).count:
+        if (conflicts := totals.keys[Action.CONFLICT]).count:
             say(f"Left {counted(conflicts.count, 'key')} alone: {conflicts}.")
+            _explain_conflicts(totals)
         if not histories <= await_target(partial(self._target.histories, with_spares=True)):
             say("warning: a primary has failed over. Without write acks, it may have lost some of this")
         if restored or deleted:
-            self._advise_reversal(began_ms, path)
+            self._advise_reversal(began_ms)
 
-    def _advise_reversal(self, began_ms: int, path: Path) -> None:
+    def _advise_reversal(self, began_ms: int) -> None:
         if (point := current_point(self._location, self._target)) is None:
             say("warning: the archiver has not recorded this undo, so it may not be reversible")
             return
         places = shlex.join((show(self._nodes.entry), str(self._location)))
-        period = f"--from {show_time(began_ms)} --to {show_time(point.time_ms)}"
-        say(f"To reverse this, run `starling undo {places} {period} --keys {shlex.quote(str(path))}`")
+        times = f"--from {show_time(began_ms)} --to {show_time(point.time_ms)}"
+        say(f"To reverse this, run `starling undo {places} --command UNDO {times}`")
 
     def _create_indexes(self, requests: indexes.Requests) -> None:
         if requests:
@@ -237,6 +227,12 @@ class Undo:
             say(f"Created {counted(count, 'search index', 'search indexes')}.")
             with suppress(AdminError):  # The builds end without the tool.
                 await_builds(self._target.primaries, _BUILD_S)
+
+
+def _explain_conflicts(totals: Totals) -> None:
+    if totals.first_conflict:
+        advice = " --merge keeps such writes, and --overwrite discards them."
+        say(f"The first conflict is {totals.first_conflict}.{advice * (DEPENDENT in totals.first_conflict)}")
 
 
 def _remove_if_empty(path: Path) -> None:

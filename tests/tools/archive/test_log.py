@@ -1,19 +1,21 @@
-"""`starling archive log`, the marks of `list`, and the ends of a period, on virtual time."""
+"""`starling archive log` and the marks of `list`, on virtual time."""
 
 import json
+import re
 from random import Random
 
 import pytest
 
-from starling.protocol.archiving import MOVED_DEL
+from starling.protocol.archiving import FLOAT_SET, MOVED_DEL, UNDO_SET
 from starling.protocol.resp.inline import split_args
-from starling.tools.archive.log import period, selected, show_log
+from starling.tools.archive.log import selected, show_log
 from starling.tools.archive.summary import Summary
 from starling.tools.archive.timeline import timeline
 from starling.tools.lib.archives.catalog import show_time
+from starling.tools.lib.archives.selection import CommandFilter, period
 from starling.tools.lib.archives.writes import written_keys
 from starling.tools.lib.errors import AdminError
-from starling.tools.undo.period import boundary
+from starling.tools.undo.period import checked_period
 from tests.tools.lib.archiver.fakes import World
 
 
@@ -31,7 +33,7 @@ def log(world, capsys):
     def run(from_ms=None, to_ms=None, patterns=(), names=(), only_summary=False, as_json=False):
         catalog = world.catalog()
         times_ms = period(catalog, from_ms, to_ms)
-        batches = selected(catalog, *times_ms, patterns, names)
+        batches = selected(catalog, *times_ms, CommandFilter(names, patterns))
         show_log(batches, Summary(*times_ms), only_summary=only_summary, as_json=as_json)
         return capsys.readouterr().out.splitlines()
 
@@ -55,14 +57,21 @@ def test_writes_have_their_times_and_databases(world, log):
     write_at(b, 450, MOVED_DEL, b"cart:4")
     write_at(b, 450, b"RESTORE-ASKING", b"cart:5", b"0", b"")
     world.run(2)
-    assert log(patterns=[b"cart:*"])[:4] == [
+    lines = log(patterns=[b"cart:*"])
+    assert [re.sub(r" \d{13}-\S+", "", each) for each in lines[:4]] == [
         rf'{show_time(start_ms + 300)} [0 a:1] "SET" "cart:1" "\"\\\r\n\t\a\b\xff \\x07"',
         f'{show_time(start_ms + 400)} [0 b:1] "XGROUP" "CREATE" "cart:3" "g" "0"',
         f'{show_time(start_ms + 500)} [3 a:1] "DEL" "x" "cart:2"',
         "3 writes.",
     ]
     assert [*map(json.loads, log(start_ms + 500, start_ms + 500, as_json=True))] == [
-        {"time": show_time(start_ms + 500), "database": 3, "node": "a:1", "command": ["DEL", "x", "cart:2"]}
+        {
+            "time": show_time(start_ms + 500),
+            "id": lines[2].split()[1],
+            "database": 3,
+            "node": "a:1",
+            "command": ["DEL", "x", "cart:2"],
+        }
     ]
 
 
@@ -96,7 +105,7 @@ def test_any_bytes_can_be_read_back(world, log):
     for each in commands:
         world.nodes[0].write(*each)
     world.run(1)
-    assert [split_args(each.encode())[3:] for each in log(names=[b"RPUSH"])[:3]] == commands
+    assert [split_args(each.encode())[4:] for each in log(names=[b"RPUSH"])[:3]] == commands
     lines = map(json.loads, log(names=[b"RPUSH"], as_json=True))
     assert [[arg.encode(errors="surrogateescape") for arg in each["command"]] for each in lines] == commands
 
@@ -120,32 +129,67 @@ def test_a_bad_deploy_stands_out_among_countless_prefixes(world, log):
     assert row.split()[:3] == ["2", show_time(began_ms + 100), show_time(began_ms + 900)]
 
 
+@pytest.mark.parametrize(
+    ("keys", "prefixes"),
+    [
+        (":1:page:7 :1:page:8 :1:session:7", {":1:page:": 2, ":1:session:": 1}),
+        (
+            "shop:1:page:7 shop:2:page:8 api:v1:token:9",
+            {"shop:1:page:": 1, "shop:2:page:": 1, "api:v1:token:": 1},
+        ),
+        (
+            ":1:django.contrib.sessions.cachex7 :1:django.contrib.sessions.cacheyz8",
+            {":1:django.contrib.sessions.": 2},
+        ),
+        ("user:1:cart:a user:2:cart:a user:3:name", {"user:": 3}),
+        ("user:1:cart:a user:17:cart:a", {"user:": 2}),
+    ],
+)
+def test_a_version_is_part_of_the_prefix_and_an_id_is_not(world, log, keys, prefixes):
+    for key in keys.encode().split():
+        world.nodes[0].write(b"INCR", key)
+    world.run(1)
+    kinds = json.loads(*log(names=[b"INCR"], only_summary=True, as_json=True))["kinds"]
+    assert {each["prefix"]: each["writes"] for each in kinds} == prefixes
+
+
 def test_only_the_destination_counts_as_written():
     assert written_keys([b"SUNIONSTORE", b"to", b"a", b"b"]) == [b"to"]
     assert written_keys([b"RENAME", b"a", b"b"]) == [b"a", b"b"]
 
 
-def test_a_period_begins_and_ends_between_two_points(world):
-    start_ms, node, offsets = world.time_ms, world.nodes[0], []
-    for after_ms in (300, 301, 302):
-        write_at(node, after_ms, b"SET", b"k", b"v")
-        offsets.append(node.state.offset)
-    world.run(2)
-    ends = (boundary(world.catalog(), start_ms + 301, is_end=each) for each in (False, True))
-    assert [each.shards[0].state.offset for each in ends] == offsets[:2]
-
-
-def test_a_period_widens_while_slots_move_and_avoids_a_silent_shard(world):
+def test_each_write_has_one_id_whatever_the_options(world, log):
     start_ms, (a, b) = world.time_ms, world.nodes
-    write_at(a, 300, b"SET", b"k", b"v")
-    a.state.slots, b.state.slots = [[1, 8191]], [[0, 0], [8192, 16383]]
+    for each in b"INCR a,MULTI,INCR b,SET c 1,EXEC,FLUSHALL,INCR d".split(b","):
+        write_at(a, 300, *each.split())
+    write_at(b, 300, b"INCR", b"e")
     world.run(2)
-    ends = (boundary(world.catalog(), start_ms + 500, is_end=each) for each in (False, True))
-    assert [each.time_ms - start_ms for each in ends] == [0, 1000]
-    a.answers = False
+
+    def ids(*period_ms, **options):
+        lines = map(json.loads, log(*period_ms, as_json=True, **options))
+        return {"".join(each["command"][1:2]): each["id"] for each in lines}
+
+    found = ids(start_ms + 300, start_ms + 300)
+    assert found["b"] == found["c"] and len({*found.values()}) == 5
+    assert found.items() <= ids().items()
+    assert ids(names=[b"INCR"], patterns=[b"d"]) == {"d": found["d"]}
+
+
+def test_a_float_increment_and_an_undo_are_no_sets(world, log):
+    for name in (FLOAT_SET, UNDO_SET, b"set"):
+        world.nodes[0].write(name, b"wallet", b"1.5")
+    world.run(1)
+    for name, end in ((b"incrbyfloat", " (INCRBYFLOAT)"), (b"undo", " (UNDO)"), (b"set", "")):
+        line, count, *_ = log(names=[name], patterns=[b"wallet"])
+        assert line.endswith(f'"SET" "wallet" "1.5"{end}') and count == "1 write."
+    assert json.loads(*log(names=[b"UNDO"], as_json=True))["origin"] == "UNDO"
+
+
+def test_a_period_cannot_end_while_a_shard_is_silent(world):
+    start_ms, world.nodes[0].answers = world.time_ms, False
     world.run(3)
-    with pytest.raises(AdminError, match="could not reach the primary of the slots 1-8191"):
-        boundary(world.catalog(), world.time_ms - 500, is_end=False)
+    with pytest.raises(AdminError, match="could not reach the primary of the slots 0-8191"):
+        checked_period(world.catalog(), start_ms - 500, world.time_ms - 1500)
 
 
 def marks(world, *steps):

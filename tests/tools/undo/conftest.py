@@ -1,3 +1,4 @@
+import json
 from functools import partial
 
 import pytest
@@ -20,6 +21,16 @@ class Archived:
 
     def arguments(self, start, end):
         return "undo", f"127.0.0.1:{self.port}", self.running.place, "--from", start, "--to", end
+
+    def run(self, *options, code=0):
+        return self._starling(
+            "undo", f"127.0.0.1:{self.port}", self.running.place, "--yes", *options, code=code
+        )
+
+    def log(self, *options):
+        self.mark()
+        output = self._starling("archive", "log", self.running.place, "--json", *options).out
+        return [*map(json.loads, output.splitlines())]
 
     def undo(self, start, end, *options, code=0):
         return self._starling(*self.arguments(start, end), "--yes", *options, code=code)

@@ -9,9 +9,11 @@ def test_conflicts_and_an_existing_list_name_the_next_step(server, starling, tmp
     start = server.mark()
     server.client.set("cart", "bad")
     end = server.mark()
-    server.client.append("cart", "later")
+    server.client.set("cart", "later")
     arguments = (*server.arguments(start, end), "--match", "cart", "--list", str(tmp_path / "list"))
-    assert "Nothing was undone: 1 key may still be damaged" in starling(*arguments).out
+    output = starling(*arguments).out
+    assert "Nothing was undone: 1 key may still be damaged" in output
+    assert f"depend on a bad one: {server.log('--match', 'cart')[1]['id']} (SET). --merge keeps" in output
     assert "Pass another name to --list" in starling(*arguments, code=1).err
 
 

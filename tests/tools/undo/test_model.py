@@ -10,6 +10,7 @@ from random import Random
 import pytest
 import redis
 
+from starling.protocol.resp.inline import split_args
 from starling.testing import Cluster, Server
 from starling.tools.lib.bulk.writing.values import EXPIRY_SLACK_MS
 from tests.propagation.contents import contents
@@ -125,14 +126,15 @@ def check(archive, data, starling, tmp_path, within, afterwards):
     afterwards()
     live = data.read()
     changed = {key for key in before | after if before.get(key) != after.get(key)}
-    expected = live | {key: before.get(key) for key in changed - rewritten}
-    conflicts = {key for key in changed & rewritten if live.get(key) != before.get(key)}
-    assert conflicts and len(changed - rewritten) > 20
+    dependent = {key for key in changed & rewritten if live.get(key) != before.get(key)}
 
     output = archive.undo(start, end, "--match", "{*", "--list", path := tmp_path / "list")
+    lines = (split_args(each.partition(b"  # ")[0]) for each in path.read_bytes().splitlines())
+    conflicts = {(int(database), key) for action, database, key in lines if action == b"conflict"}
+    assert dependent and dependent <= conflicts and len(changed - conflicts) > 20
+    assert len(conflicts - rewritten) < 10  # They were written together with a rewritten key.
+    expected = live | {key: before.get(key) for key in changed - conflicts}
     assert data.read() == {key: value for key, value in expected.items() if value}
-    words = [line.split()[0] for line in path.read_text().splitlines()]
-    assert (words.count("conflict"), len(words)) == (len(conflicts), len(conflicts | changed - rewritten))
 
     starling(*shlex.split(re.search(r"run `starling (.*)`", output)[1]), "--yes")
     assert data.read() == live
@@ -140,7 +142,7 @@ def check(archive, data, starling, tmp_path, within, afterwards):
     assert data.read() == {
         key: value for key in live | before if (value := (before if key in changed else live).get(key))
     }
-    assert "nothing to undo" in archive.undo(start, end, "--match", "{*")
+    assert "nothing to undo" in archive.undo(start, end, "--match", "{*", "--overwrite")
     return start, end
 
 

@@ -1,6 +1,7 @@
 """`starling undo` with real processes: expiry, indexes, races, interruptions and refusals."""
 
 import re
+import shlex
 import stat
 from functools import partial
 
@@ -8,8 +9,7 @@ import pytest
 
 from starling.testing import Server
 from starling.tools.lib.archives.catalog import now_ms, show_time
-from starling.tools.lib.bulk.writing.router import Router
-from starling.tools.lib.client.connection import ServerError
+from starling.tools.lib.bulk.writing.large_values import LargeTransfer
 from starling.tools.undo.live import LiveKeys
 from starling.tools.undo.subcommands import RULES
 from tests.support.waiting import until
@@ -35,8 +35,8 @@ def test_expiry_is_no_later_write(server):
     expired_ms = now_ms() + 2500
     until("the expiry", lambda: now_ms() > expired_ms and not client.exists("cart"))
     server.undo(start, end)
-    assert client.mget("cart", "session", "sliding") == [b"good", None, b"bad"]
-    assert client.ttl("cart") == -1
+    assert client.mget("cart", "session", "sliding") == [b"good", None, b"good"]
+    assert client.ttl("cart") == -1 and client.ttl("sliding") > 500
     assert client.hgetall("profile") == {b"name": b"good", b"kept": b"1"}
 
 
@@ -65,66 +65,86 @@ def test_a_flush_is_undone_with_its_indexes_by_a_restricted_user(server, starlin
     client.execute_command("FT.CREATE", "recreated", "SCHEMA", "other", "TAG")
     server.mark()
     log = starling("archive", "log", server.running.place, "--command", "flushall", "--match", "cart:*").out
-    time = log.split()[0]
-    assert log.startswith(f'{time} [0 127.0.0.1:{server.port}] "FLUSHALL"\n1 write.')
+    time, id_ = log.split()[:2]
+    assert log.startswith(f'{time} {id_} [0 127.0.0.1:{server.port}] "FLUSHALL"\n1 write.')
     assert "Created 1 search index" in server.undo(time, time, "--user", "undoer", "--password", "secret")
     assert client.ft("alias").search("@item:{apples}").total == 1
     assert client.ft("recreated").search("@other:{x}").total == 0
 
 
 def test_racing_writes_win_and_an_interrupted_run_goes_on(server, monkeypatch, tmp_path):
-    client, names = server.client, ["changed", "deleted", "created", "large", "expiring", "calm"]
-    client.mset({"changed": "old", "deleted": "old", "large": LARGE, "expiring": "old", "calm": "old"})
+    client, names = server.client, ["changed", "deleted", "created", "large", "calm"]
+    client.mset({"changed": "old", "deleted": "old", "large": LARGE, "calm": "old"})
     client.rpush("list", "old")
     start = server.mark()
-    client.mset({"changed": "bad", "created": "bad", "large": "bad", "expiring": "bad", "calm": "bad"})
-    client.delete("deleted", "list")
+    for name in ("changed", "created", "large", "calm"):
+        client.set(name, "bad")
+    for name in ("deleted", "list"):
+        client.delete(name)
     end = server.mark()
     write = LiveKeys.write
 
-    def raced(self, stage):
-        client.mset(dict.fromkeys(names[:4], "good"))
-        client.expire("expiring", 600)
+    def raced(self, units, **options):
+        for name in names[:4]:
+            client.set(name, "good")
         client.rpush("list", "good")
-        write(self, stage)
+        write(self, units, **options)
         raise KeyboardInterrupt
 
     with monkeypatch.context() as patch:
         patch.setattr(LiveKeys, "write", raced)
         assert "can be run again" in server.undo(start, end, code=130)
     output = server.undo(start, end, "--list", path := tmp_path / "list")
-    assert client.mget(names) == [*[b"good"] * 4, b"bad", b"old"]
-    assert client.lrange("list", 0, -1) == [b"good"]
+    assert client.mget(names) == [*[b"good"] * 4, b"old"]
+    assert client.lrange("list", 0, -1) == [b"old", b"good"]
     assert not client.keys("*starling*")
-    assert "Already as before the period: 1 key: 'calm'" in output
-    assert re.findall(r'conflict 0 "(.*)"', path.read_text()) == sorted([*names[:5], "list", "tick"])
+    assert re.search("Already as without the writes: .*'calm'", output)
+    assert sorted(re.findall(r'conflict 0 "(.*)"  # later writes', path.read_text())) == sorted(names[:4])
     assert stat.S_IMODE(path.stat().st_mode) == 0o600
 
-    path.write_bytes(b'\xef\xbb\xbfrestore 0 "large"\r\n\r\nconflict 0 "changed"\r\n')
-    assert "discards later writes: 'large'" in server.undo(start, end, "--keys", path, "--overwrite")
-    assert client.mget("large", "changed") == [LARGE, b"good"]
+    path.write_bytes(b'\xef\xbb\xbfrestore 0 "large"  # why\r\n\r\nconflict 0 "changed"\r\n')
+    client.set("large", "later")
+    assert "conflicts: 1 key: 'large'" in server.undo(start, end, "--keys", path)
+    assert "discards 2 later writes" in server.undo(start, end, "--keys", path, "--overwrite")
+    assert client.get("large") == LARGE
 
 
-def test_a_large_key_that_is_built_again_keeps_its_guard(server, monkeypatch):
-    server.client.set("large", 5 * LARGE)
+def test_a_large_key_is_written_and_reversed_under_its_guard(server, starling, monkeypatch):
+    client = server.client
+    client.set("large", 5 * LARGE)
+    client.rpush("queue", *[LARGE] * 3)
     start = server.mark()
-    server.client.set("large", "bad")
-    end = server.mark()
-    send, failures = (
-        Router.start,
-        [ServerError(("127.0.0.1", server.port), "MISCONF Errors writing to the AOF file")],
-    )
+    client.pipeline().set("large", "bad").delete("queue").execute()
+    end, write = server.mark(), LargeTransfer.write
 
-    def fail_after_the_rename(self, database, slots, requests):
-        if failures and server.client.strlen("large") > len(LARGE):
-            server.client.set("large", "good")
-            self.retries += 1
-            return lambda: [failures.pop()]
-        return send(self, database, slots, requests)
+    def raced(self, *, replace):
+        write(self, replace=replace)
+        if not client.exists("queue"):
+            client.rpush("queue", "good")
 
-    monkeypatch.setattr(Router, "start", fail_after_the_rename)
-    server.undo(start, end)
-    assert not failures and server.client.getrange("large", 0, 9) == b"good"
+    monkeypatch.setattr(LargeTransfer, "write", raced)
+    output = server.undo(start, end)
+    assert client.get("large") == 5 * LARGE and client.lrange("queue", 0, -1) == [*[LARGE] * 3, b"good"]
+    assert "nothing to undo" in server.undo(start, end)
+    client.rpush("queue", "later")
+    starling(*shlex.split(re.search(r"run `starling (.*)`", output)[1]), "--yes")
+    assert client.get("large") == b"bad" and client.lrange("queue", 0, -1) == [b"good", b"later"]
+    assert not client.keys("*starling*")
+
+
+def test_writes_that_the_archive_lacks_are_kept(server):
+    server.client.mset({"a": 1, "b": 1})
+    server.mark()
+    server.client.decr("a")
+    server.client.decr("b")
+    server.mark()
+    server.running.stop()
+    server.client.config_set("repl-backlog-size", 16384)
+    server.client.set("filler", 3 * LARGE)
+    server.client.incrby("a", 10)
+    output = server.run("--command", "DECRBY")
+    assert server.client.mget("a", "b") == [b"10", b"1"]
+    assert "Left 1 key alone: 'a'" in output and "could not follow the primaries" in output
 
 
 def test_only_deleted_keeps_the_good_writes_of_the_period(server):
@@ -139,7 +159,8 @@ def test_only_deleted_keeps_the_good_writes_of_the_period(server):
 def test_a_key_that_comes_and_goes_during_the_question_stays_away(server, starling, monkeypatch):
     server.client.mset({"job": 1, "cart": 1})
     start = server.mark()
-    server.client.delete("job", "cart")
+    server.client.delete("job")
+    server.client.delete("cart")
     end = server.mark()
 
     def answer(*_, **__):
@@ -147,7 +168,7 @@ def test_a_key_that_comes_and_goes_during_the_question_stays_away(server, starli
         server.client.delete("job")
 
     monkeypatch.setattr("starling.tools.undo.subcommands.confirm", answer)
-    assert "'job'" in server.undo(start, end).partition("Restored 1 key")[2]
+    assert "'job'" in server.undo(start, end).partition("Restored 2 keys")[2]
     assert server.client.mget("job", "cart") == [None, b"1"]
 
 
@@ -173,6 +194,10 @@ def test_what_is_refused_changes_nothing(server, archiver, starling, tmp_path):
         ((start, show_time(now_ms() + 600_000)), "is in the future"),
         (("yesterday", end), "--from needs a time"),
         ((start, end, "--keys", bad), "line 1 of"),
+        ((start, end, "--ids", bad), "line 1 of"),
+        ((start, end, "--id", "17"), "--id needs an id"),
+        ((start, end, "--id", "1799071387412-3fa9c1-0"), "has the id 1799071387412-3fa9c1-0"),
+        ((start, end, "--command", "DELETE"), "built-in name"),
         ((start, end, "--list", bad), "File exists"),
     ]:
         output = refused(*arguments)

@@ -36,6 +36,7 @@ _CLI = (STARLING.command[0], "-P", *STARLING.command[1:-1])
 _SETS = Load("", ["SET", "key:__rand_int__", secrets.token_hex(50)], 0, pipeline=16)
 _TIMEOUT_S = 600
 _POLL_S = 0.1
+_DELETED_KEYS = 5000
 
 
 class _Cost(NamedTuple):
@@ -172,10 +173,21 @@ def _restore(folder: Path, keys: int) -> _Cost:
 
 
 def _undo_flush(server: RunningServer, folder: Path, keys: int) -> _Cost:
-    start_ms = open_catalog(Folder(folder)).point_at(None).time_ms
     server.client.call("FLUSHALL", timeout_s=_TIMEOUT_S)
-    period = "--from", str(start_ms), "--to", "now"
-    cost = _run(folder, "undo", f"{HOST}:{server.port}", ".", *period, "--list", "../list", "--yes")
+    return _undo(server, folder, keys, "--last-flush")
+
+
+def _undo_deletions(server: RunningServer, folder: Path, keys: int) -> _Cost:
+    server.client.pipeline(
+        [("DEL", f"data:{number}") for number in range(0, keys, -(-keys // _DELETED_KEYS))]
+    )
+    return _undo(server, folder, keys, "--command", "DEL")
+
+
+def _undo(server: RunningServer, folder: Path, keys: int, *options: str) -> _Cost:
+    cost = _run(
+        folder, "undo", f"{HOST}:{server.port}", ".", *options, "--list", f"../list{options[0]}", "--yes"
+    )
     if server.client.call("DBSIZE") != keys:
         raise AdminError("the undo lacks keys")
     return cost
@@ -190,6 +202,7 @@ def _read_sizes(server: RunningServer, writes: int) -> list[Reading]:
         server.client.call("APPEND", "data:0", "0")
         _await_point(folder, server)
         costs[f"Restore of {data} and a later write"] = _restore(folder, keys)
+        costs[f"Undo of a few deletions among {data}"] = _undo_deletions(server, folder, keys)
         costs[f"Undo of a flush of {data}"] = _undo_flush(server, folder, keys)
         memory = _watch(server, writes, archiver, folder)[2]
     for title, cost in costs.items():

@@ -15,7 +15,7 @@ from starling.tools.lib.archives.objects import damage_of
 from starling.tools.lib.archives.points import Point, ShardPoint
 from starling.tools.lib.archives.segments import Piece
 
-_CHUNK_BYTES = 64 << 10
+CHUNK_BYTES = 64 << 10
 """Parsed commands need many times the memory of their bytes."""
 
 
@@ -71,8 +71,8 @@ class _Held:
         skipped, end = (self._start or 0) - piece.offset, 0
         for size, step_ms in zip(piece.sizes or [len(piece.data)], piece.times_ms or [0], strict=True):
             start, end, time_ms = end, min(end + size, len(piece.data)), time_ms + step_ms
-            for at in range(max(start, skipped), end, _CHUNK_BYTES):
-                self._parts.append((time_ms, piece.offset + at, piece.data[at : min(at + _CHUNK_BYTES, end)]))
+            for at in range(max(start, skipped), end, CHUNK_BYTES):
+                self._parts.append((time_ms, piece.offset + at, piece.data[at : min(at + CHUNK_BYTES, end)]))
         self._start = None
 
     def take(self, shard: ShardPoint, low_ms: int, high_ms: int) -> Iterator[Chunk]:

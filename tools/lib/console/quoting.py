@@ -31,14 +31,12 @@ def quoted(value: bytes) -> str:
     return f'"{_escaped(value)}"'
 
 
-def quoted_lines(start: str, commands: Iterable[Iterable[bytes]]) -> str:
-    """Returns a line for each command, which begins with `start`."""
-    text = _escaped(_joined(commands)).replace(_ARGUMENT, '" "').replace(_LINE, f'"\n{start}"')
-    return f'{start}"{text}"\n'
+def quoted_commands(commands: Iterable[Iterable[bytes]]) -> list[str]:
+    """Returns each command with its arguments in quotes, but without the outermost two quotes."""
+    return _escaped(_joined(commands)).replace(_ARGUMENT, '" "').split(_LINE)
 
 
-def json_lines(members: str, commands: Iterable[Iterable[bytes]]) -> str:
-    """Returns an object for each command, after these members. An invalid UTF-8 byte XX becomes \\udcXX."""
-    start = f'{{{members}, "command": ['
+def json_commands(commands: Iterable[Iterable[bytes]]) -> list[str]:
+    """Like quoted_commands(), for a JSON array. An invalid UTF-8 byte XX becomes \\udcXX."""
     text = json.dumps(_joined(commands).decode(errors="surrogateescape"))
-    return start + text.replace(_ARGUMENT, '", "').replace(_LINE, f'"]}}\n{start}"') + "]}\n"
+    return text[1:-1].replace(_ARGUMENT, '", "').split(_LINE)

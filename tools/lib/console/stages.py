@@ -80,8 +80,9 @@ class Stage:
 
     def _text(self, done_bytes: int) -> str:
         parts = [f"{done_bytes / self._total_bytes:.0%}" if self._total_bytes else decimal(done_bytes)]
-        if self.keys:
+        if self.keys or self.detail is not str:
             parts = parts if self._total_bytes or done_bytes else []
+        if self.keys:
             parts.append(counted(self.keys, "key"))
         spent_s = time.monotonic() - self._started_s
         parts.append(f"{spent_s:.1f} s")

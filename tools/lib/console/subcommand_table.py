@@ -59,7 +59,7 @@ GROUPS = {
         Subcommand(
             "restore", "restore.subcommands", "Load a backup, an archive or RDB files into a cluster."
         ),
-        Subcommand("undo", "undo.subcommands", "Take back the writes of a period, from an archive."),
+        Subcommand("undo", "undo.subcommands", "Take back bad writes or a flush, from an archive."),
         Subcommand("import", "importing.subcommands", "Move in the data of a running cluster or server."),
         Subcommand(
             "check-aof",

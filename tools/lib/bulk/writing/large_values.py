@@ -37,6 +37,7 @@ LARGE_BYTES = 512 << 10
 _ELEMENTS_PER_REQUEST = 1000
 _BYTES_PER_REQUEST = 256 << 10
 _ATTEMPTS = 5
+_TEMPORARY = b":starling-restore:"
 _ENTRIES_ADDED_MAX = (1 << 63) - 1
 _TYPES = {bytes: b"string", ListRecord: b"list", SetRecord: b"set", HashRecord: b"hash"}
 _TYPES |= {SortedSetRecord: b"zset", StreamRecord: b"stream"}
@@ -72,7 +73,11 @@ def piece_commands(piece: Record) -> list[str]:
 def temporary_name(key: bytes) -> bytes:
     """Returns a name in the key's slot. It starts with the key, so that ACL key patterns cover it."""
     slot = key_slot(key)
-    return next(name for n in count() if key_slot(name := b"%b:starling-restore:%d" % (key, n)) == slot)
+    return next(name for n in count() if key_slot(name := b"%b%b%d" % (key, _TEMPORARY, n)) == slot)
+
+
+def is_temporary(key: bytes) -> bool:
+    return _TEMPORARY in key
 
 
 def needs_pieces(record: Record, weight: int) -> bool:

@@ -1,0 +1,184 @@
+"""What a replay without the bad writes makes of later ones. A local node turns requests into its stream."""
+
+from contextlib import closing
+from types import SimpleNamespace
+
+import pytest
+
+from starling.protocol.archiving import NodeState
+from starling.protocol.resp.inline import split_args
+from starling.protocol.resp.primitives import encode_command
+from starling.protocol.resp.types import ErrorReply
+from starling.tools.lib.archives.arrivals import Chunk
+from starling.tools.lib.archives.points import ShardPoint
+from starling.tools.lib.archives.selection import CommandFilter
+from starling.tools.lib.archives.writes import StreamParser
+from starling.tools.undo import workspace
+from starling.tools.undo.key_list import Action
+from starling.tools.undo.naming import Naming
+from starling.tools.undo.plan import Plan, Totals
+from starling.tools.undo.replay import Dependents, Replay
+from starling.tools.undo.store import KeyStore
+from starling.tools.undo.values import Value, are_equal
+from starling.tools.undo.workspace import Workspace
+from tests.support.local import NOW_MS, Local
+
+STATE = NodeState(is_primary=True, replication_id="", offset=0, slots=[[0, 16383]], database=0)
+SHARD = ShardPoint("stream", "a:1", STATE, 0)
+STEP_MS = 10_000
+
+
+def run(local, requests):
+    for each in filter(None, requests.split(";")):
+        assert not isinstance(reply := local.call(*split_args(each.encode())), ErrorReply), (each, reply)
+
+
+def live_values(local):
+    found = {}
+    for database in (0, 1):
+        local.call("SELECT", database)
+        for key in local.call("KEYS", "*"):
+            found[database, key] = Value(local.call("DUMP", key), max(local.call("PEXPIRETIME", key), 0), 0)
+    local.call("SELECT", 0)
+    return found
+
+
+def undo(*arguments, **naming):
+    """Returns the values after an undo, and the reason of each conflict."""
+    with closing(KeyStore()) as store:
+        return replayed(store, *arguments, **naming)
+
+
+def replayed(store, before, bad, later, dependents=Dependents.CONFLICT, **naming):
+    local, parser, offset = Local(), StreamParser(SHARD), 0
+    keys = Workspace(store, STATE)
+    survey = SimpleNamespace(is_needed=lambda _: True, is_linked=lambda _: True, last_ms=NOW_MS + STEP_MS)
+    start = SimpleNamespace(workspace=keys, databases={}, indexes=None)
+    replay = Replay(Naming(survey.last_ms, survey.last_ms, **naming), survey, start, dependents)
+    for requests in (before, bad, *later.split("|")):
+        run(local, requests)
+        data = b"".join(map(encode_command, local.written))
+        replay.apply(parser.parse(Chunk(local.now_ms, SHARD, offset, data)))
+        offset += len(data)
+        local.written.clear()
+        local.now_ms += STEP_MS
+    keys.save()
+    values, plan = live_values(local), Plan(store, replay.together, local.now_ms)
+    for row in store.all():
+        assert are_equal(store.read(row.actual), values.get((row.database, row.key)), local.now_ms), row
+    values |= {(row.database, row.key): store.read(row.wanted) for unit in plan.units() for row in unit}
+    conflicts = {
+        key.decode(): why for action, _, key, why in plan.lines(Totals()) if action is Action.CONFLICT
+    }
+    return values, conflicts
+
+
+def assert_values(values, requests):
+    run(model := Local(), requests)
+    expected = live_values(model)
+    for name in values | expected:
+        assert are_equal(values.get(name), expected.get(name), NOW_MS + 5 * STEP_MS), name
+
+
+@pytest.fixture(params=[workspace._KEYS_MAX, 0], ids=["in memory", "on disk"], autouse=True)
+def _room(request, monkeypatch):
+    monkeypatch.setattr(workspace, "_KEYS_MAX", request.param)
+
+
+TRANSFER = "MULTI; DECRBY a 40; INCRBY b 40; EXEC"
+FAR = 4_000_000_000_000
+
+
+@pytest.mark.parametrize(
+    ("before", "bad", "later", "expected"),
+    [
+        ("SET w 100", "SET w 0", "DECRBY w 7; INCR w", "SET w 94"),
+        ("SET w 10.5", "DEL w", "INCRBYFLOAT w 0.1; INCRBYFLOAT w -3", "SET w 7.6"),
+        ("HSET h a 1.5 b x", "HSET h a 0", "HINCRBYFLOAT h a 0.25; HSET h b y", "HSET h a 1.75 b y"),
+        ("MSET a 60 b 41", TRANSFER, "MULTI; DECR b; INCR c; EXEC", "MSET a 60 b 40 c 1"),
+        ("RPUSH todo 1 2", "LMOVE todo doing LEFT RIGHT", "RPUSH todo 3", "RPUSH todo 1 2 3"),
+        ("RPUSH q 1 2 3", "LMOVE q d LEFT RIGHT", "LMOVE q d LEFT RIGHT; LREM d 1 2", "RPUSH q 1 3"),
+        ("RPUSH q a b", "FLUSHALL", "RPUSH q x y x z; LPOP q; RPOP q", "RPUSH q a b y x"),
+        ("LPUSH q a b", "FLUSHALL", "LPUSH q x y z; RPOP q 2; BRPOPLPUSH q d 0", "LPUSH q a b; LPUSH d z"),
+        ("ZADD z 1 a 2 b", "ZREM z a", "ZADD z 3 c; ZPOPMIN z; ZINCRBY z 1 c", "ZADD z 1 a 4 c"),
+        ("ZADD z 1 a", "DEL z", "ZADD z 2 b 3 c 4 d; ZPOPMIN z 2", "ZADD z 1 a 4 d"),
+        ("SADD s a b", "SREM s a", "SMOVE s t b", "SADD s a; SADD t b"),
+        ("XADD x 1-1 f v", "DEL x", "XADD x MAXLEN ~ 100 2-1 f v", "XADD x 1-1 f v; XADD x 2-1 f v"),
+        ("RPUSH l a b", "RPUSH l x", "RPUSH l c; LTRIM l -3 -1", "RPUSH l a b c"),
+        ("SET a 1", "INCR a", "RENAME a b; COPY b c DB 1", "SET b 1; SELECT 1; SET c 1"),
+        ("SADD a 1; SADD b 2", "SADD a 9", "SUNIONSTORE c a b", "SADD a 1; SADD b 2; SADD c 1 2"),
+        (
+            "JSON.SET j $ '{\"n\":5}'",
+            "JSON.SET j $.n 0",
+            "JSON.NUMINCRBY j $.n 1",
+            "JSON.SET j $ '{\"n\":6}'",
+        ),
+        ("SET k a", f"PEXPIREAT k {FAR}", "SET k b KEEPTTL", "SET k b"),
+        ("SET k a", "EXPIRE k 5", "GET k", "SET k a"),
+        ("SET k 5 EX 15", "PERSIST k", "INCR k", "SET k 1"),
+        ("HSET h a 1 b 2; HEXPIRE h 15 FIELDS 1 a", "HSET h a 7", "HINCRBY h a 1", "HSET h a 1 b 2"),
+        ("HSET h a 1 b 2", "HEXPIRE h 5 FIELDS 1 a", "HGETALL h", "HSET h a 1 b 2"),
+        ("SET k 1", "INCR k; DECR k", "SET k 5", "SET k 5"),
+        ("MSET k a j b; MOVE j 1", "SWAPDB 0 1", "", "SET k a; SELECT 1; SET j b"),
+        ("SET k 1", "INCR k", "SWAPDB 0 1", "SELECT 1; SET k 1"),
+        ("SET k 1", "MULTI; FLUSHDB; SET j 1; EXEC", "INCR k", "SET k 2"),
+        ("SET k 1", "SET k 7", "INCR k | sET k 2 | INCR k", "SET k 3"),
+    ],
+)
+def test_later_writes_survive(before, bad, later, expected):
+    values, conflicts = undo(before, bad, later)
+    assert not conflicts
+    assert_values(values, expected)
+
+
+@pytest.mark.parametrize(
+    ("before", "bad", "later", "keys", "merged", "overwritten"),
+    [
+        ("SET w 100", "SET w 0", "SET w -7", "w", "SET w -7", "SET w 100"),
+        ("MSET a 60 b 41", TRANSFER, "SET b 41", "ab", "MSET a 60 b 41", "MSET a 60 b 41"),
+        ("MSET a 60 b 41", TRANSFER, "MSET b 80 c 1", "ab", "MSET a 60 b 80 c 1", "MSET a 60 b 41"),
+        ("MSET a 1 b 2", "DEL a b", "SET a 3 NX", "ab", "MSET a 3 b 2", "MSET a 1 b 2"),
+        ("HSET h a 1 b 2", "FLUSHDB", "HSET h a 3", "h", "HSET h a 3 b 2", "HSET h a 1 b 2"),
+        ("SET k 1", "INCR k", "FLUSHALL", "k", "", "SET k 1"),
+        ("RPUSH q a", "LPUSH q x", "LMOVE q d LEFT LEFT", "dq", None, "RPUSH q a"),
+        ("RPUSH q a", "DEL q", "RPUSH q x y; LTRIM q 1 -1", "q", None, "RPUSH q a x y"),
+        ("HSET k a 1", "SET k x", "APPEND k y", "k", None, "HSET k a 1"),
+        ("MSET a 60 b 41", TRANSFER, "RENAME b c; SET c 1", "abc", "MSET a 60 c 1", "MSET a 60 c 41"),
+        ("SET k 1", "SET k 7", "sET k 5", "k", None, "SET k 1"),
+    ],
+)
+def test_a_dependent_write_makes_all_keys_of_the_bad_one_conflicts(
+    before, bad, later, keys, merged, overwritten
+):
+    values, conflicts = undo(before, bad, later)
+    assert sorted(conflicts) == [*keys]
+    assert all(f"depend on a bad one: {NOW_MS + 2 * STEP_MS}-stream-" in each for each in conflicts.values())
+    assert_values(values, f"{before};{bad};{later}")
+    for dependents, expected in ((Dependents.KEEP, merged), (Dependents.DISCARD, overwritten)):
+        values, conflicts = undo(before, bad, later, dependents)
+        assert sorted(conflicts) == [*keys] * (expected is None)
+        assert_values(values, f"{before};{bad};{later}" if expected is None else expected)
+
+
+def test_a_key_that_match_leaves_out_stops_the_whole_write():
+    values, conflicts = undo(
+        "MSET a 60 b 41 aa 1", f"{TRANSFER}; INCR aa", "", commands=CommandFilter([], [b"a*"])
+    )
+    assert conflicts.keys() == {"a", "b"} and all('--match leaves out "b"' in it for it in conflicts.values())
+    assert_values(values, "MSET a 20 b 81 aa 1")
+
+
+def test_only_deleted_takes_each_key_by_itself():
+    bad = "DEL a b c; MULTI; DEL d; SET d 2; EXEC; SET e 1"
+    chosen = CommandFilter([], [b"[abde]"])
+    values, conflicts = undo("MSET a 1 b 1 c 1 d 1", bad, "SET a 2", only_deleted=True, commands=chosen)
+    assert conflicts.keys() == {"a"}
+    assert_values(values, "MSET a 2 b 1 d 2 e 1")
+
+
+def test_an_expiry_does_not_name_the_write_that_found_it():
+    values, conflicts = undo(
+        "SET k 5 EX 5", "MULTI; INCR k; INCR j; EXEC", "", commands=CommandFilter([b"DEL"])
+    )
+    assert not conflicts
+    assert_values(values, "MSET k 1 j 1")

@@ -1,0 +1,175 @@
+"""Says whether a good write depends on a bad one, and how to repeat it on the wanted value if it does not.
+
+A client may compute a write from what it has read. So a command depends on the bad writes if what it
+overwrites or removes differs between the actual and the wanted value. By default, that is the whole key.
+The tables here name the commands that need less.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from decimal import Decimal, InvalidOperation
+from itertools import batched, takewhile
+from typing import Any
+
+from starling.protocol.resp.types import ErrorReply
+from starling.tools.lib.archives.writes import only_key, spec_of
+from starling.tools.undo.local_server import LocalServer
+
+type Argv = list[bytes]
+
+_ADDITIONS = frozenset(
+    b"INCR INCRBY DECR DECRBY INCRBYFLOAT APPEND HINCRBY HINCRBYFLOAT ZINCRBY LPUSH RPUSH SADD PFADD XADD "
+    b"BF.ADD BF.MADD JSON.NUMINCRBY JSON.ARRAPPEND JSON.STRAPPEND "
+    b"PEXPIREAT PERSIST HPEXPIREAT HPERSIST".split()
+)
+"""These overwrite nothing, so they are right on any value that accepts them."""
+RENAMES = (b"RENAME", b"RENAMENX", b"MOVE")
+"""These carry their source over whole."""
+MOVES = (b"LMOVE", b"RPOPLPUSH")
+_POPS = frozenset((b"LPOP", b"RPOP", b"ZPOPMIN", b"ZPOPMAX", *MOVES))
+"""These are repeated on the elements that the client got, wherever those are in the wanted value."""
+_REPLACEMENTS = frozenset(b"SET SETNX GETSET RESTORE DEL UNLINK GETDEL".split())
+_ZADD_OPTIONS = frozenset(b"NX XX GT LT CH INCR".split())
+_PARTS: dict[bytes, Callable[[Argv], Argv]] = {
+    **dict.fromkeys((b"HSET", b"HMSET", b"HSETNX"), lambda argv: [b"HMGET", argv[1], *argv[2::2]]),
+    b"HDEL": lambda argv: [b"HMGET", *argv[1:]],
+    b"SREM": lambda argv: [b"SMISMEMBER", *argv[1:]],
+    b"ZADD": lambda argv: [b"ZMSCORE", argv[1], *argv[3 + len(_zadd_options(argv)) :: 2]],
+    b"ZREM": lambda argv: [b"ZMSCORE", *argv[1:]],
+    b"ZREMRANGEBYSCORE": lambda argv: [b"ZRANGEBYSCORE", *argv[1:]],
+    b"LREM": lambda argv: [b"LPOS", argv[1], argv[3], b"COUNT", argv[2].lstrip(b"-")],
+    b"SETBIT": lambda argv: [b"GETBIT", *argv[1:3]],
+    **dict.fromkeys((b"LPUSHX", b"RPUSHX"), lambda argv: [b"EXISTS", argv[1]]),
+    **dict.fromkeys((b"JSON.SET", b"JSON.DEL"), lambda argv: [b"JSON.GET", *argv[1:3]]),
+}
+"""For each command that overwrites only a part of its key, the command that reads this part."""
+_SPLITS: dict[bytes, Callable[[Argv], list[Argv]]] = {
+    **dict.fromkeys((b"DEL", b"UNLINK"), lambda argv: [[argv[0], key] for key in argv[1:]]),
+    **dict.fromkeys(
+        (b"MSET", b"MSETNX"), lambda argv: [[b"SET", *each] for each in batched(argv[1:], 2, strict=True)]
+    ),
+    b"JSON.MSET": lambda argv: [[b"JSON.SET", *each] for each in batched(argv[1:], 3, strict=True)],
+    b"SMOVE": lambda argv: [[b"SREM", argv[1], argv[3]], [b"SADD", *argv[2:]]],
+}
+"""The commands with several keys, between which no data flows."""
+
+
+def split(argv: Argv) -> list[Argv]:
+    """Returns commands with the same effect, and with one key each if possible."""
+    return _SPLITS[argv[0]](argv) if argv[0] in _SPLITS else [argv]
+
+
+def used_keys(database: int, argv: Argv) -> list[tuple[int, bytes, str]]:
+    """Returns the database, name and use of each key: RO if it is only read, and OW if it is replaced."""
+    if argv[0] == b"MOVE":
+        return [(database, argv[1], "RW"), (int(argv[2]), argv[1], "OW")]
+    if argv[0] == b"COPY":
+        options = [each.upper() for each in argv[3:]]
+        target = int(options[options.index(b"DB") + 1]) if b"DB" in options else database
+        return [(database, argv[1], "RO"), (target, argv[2], "OW")]
+    if argv[0] in _REPLACEMENTS:
+        return [(database, argv[1], "OW")]
+    if position := only_key(argv[0]):
+        return [(database, argv[position], "RW")]
+    spec = spec_of(argv)
+    return [(database, argv[at], flags[0]) for at, flags in spec.flagged_keys(argv)] if spec else []
+
+
+def linked_keys(argv: Argv) -> list[bytes]:
+    """Returns the keys that must be replayed together, because the command computes one from another."""
+    return [] if argv[0] in _SPLITS else [key for _, key, _ in used_keys(0, argv)]
+
+
+def _zadd_options(argv: Argv) -> list[bytes]:
+    return [*takewhile(_ZADD_OPTIONS.__contains__, map(bytes.upper, argv[2:]))]
+
+
+def overwrites_nothing(name: bytes, argv: Argv) -> bool:
+    if name == b"LTRIM":  # It may cap a list, or remove what the client has just read.
+        start, stop = int(argv[2]), int(argv[3])
+        return start == 0 <= stop or (start < 0 and stop == -1)
+    return name in _ADDITIONS or name in _POPS or (name == b"ZADD" and b"INCR" in _zadd_options(argv))
+
+
+def has_parts(name: bytes) -> bool:
+    return name in _PARTS
+
+
+def overwritten_part(server: LocalServer, database: int, argv: Argv) -> object:
+    reply = server.run(database, _PARTS[argv[0]](argv))
+    return len(reply) if argv[0] == b"LREM" and type(reply) is list else reply
+
+
+def run_on_both(actual: LocalServer, wanted: LocalServer, database: int, name: bytes, argv: Argv) -> bool:
+    """Runs a good command. Returns False if it fails on the wanted value, or lacks an element there."""
+    if name in _POPS:
+        return _pop(actual, wanted, database, argv)
+    if name in (b"INCRBYFLOAT", b"HINCRBYFLOAT"):
+        repeated = _float_increment(actual, database, name, argv)
+    elif name == b"XADD":
+        repeated = _stream_addition(actual, database, argv)
+    else:
+        actual.run(database, [*(repeated := argv)])
+    return type(wanted.run(database, repeated)) is not ErrorReply
+
+
+def _float_increment(actual: LocalServer, database: int, name: bytes, argv: Argv) -> Argv:
+    """The stream has only the result."""
+    read, at = (b"GET", 2) if name == b"INCRBYFLOAT" else (b"HGET", 3)
+    before = actual.run(database, [read, *argv[1:at]]) or b"0"
+    actual.run(database, argv)
+    try:
+        step = Decimal(argv[at].decode("latin-1")) - Decimal(bytes(before).decode("latin-1"))
+    except InvalidOperation:
+        step = Decimal("nan")
+    return [name, *argv[1:at], str(step).encode()]
+
+
+def _stream_addition(actual: LocalServer, database: int, argv: Argv) -> Argv:
+    """The stream turns `MAXLEN ~ 1000` into the actual length. That must not cut a longer wanted value."""
+    length = actual.run(database, [b"XLEN", argv[1]])
+    id_ = actual.run(database, [*argv])
+    if id_ in argv[2:] and actual.run(database, [b"XLEN", argv[1]]) > length:
+        return [*argv[:2], *argv[argv.index(id_, 2) :]]
+    return argv
+
+
+def _pop(actual: LocalServer, wanted: LocalServer, database: int, argv: Argv) -> bool:
+    name, key = argv[:2]
+    length = 0 if name.startswith(b"Z") else actual.run(database, [b"LLEN", key])
+    reply = actual.run(database, argv)
+    taken: list[Any] = reply if type(reply) is list else [reply]
+    if type(reply) is ErrorReply or (not reply and reply != b""):
+        return False
+    if name.startswith(b"Z"):
+        members = [each for each in _flat(taken) if type(each) is bytes]
+        return bool(wanted.run(database, [b"ZREM", key, *members]) == len(members))
+    from_left = name == b"LPOP" or (name == b"LMOVE" and argv[3].upper() == b"LEFT")
+    removed = [
+        _remove(wanted, database, key, it, length - at, from_left=from_left) for at, it in enumerate(taken)
+    ]
+    if not all(removed):
+        return False
+    if name in MOVES:
+        to_right = name == b"LMOVE" and argv[4].upper() == b"RIGHT"
+        return (
+            type(wanted.run(database, [b"RPUSH" if to_right else b"LPUSH", argv[2], reply])) is not ErrorReply
+        )
+    return True
+
+
+def _flat(items: list[Any]) -> list[Any]:
+    return [each for item in items for each in (item if type(item) is list else [item])]
+
+
+def _remove(
+    wanted: LocalServer, database: int, key: bytes, element: bytes, length: int, *, from_left: bool
+) -> bool:
+    """After a flush, the element is behind all restored ones. The actual `length` then saves the search."""
+    near, far, direction = (0, -length, 1) if from_left else (-1, length - 1, -1)
+    is_near = wanted.run(database, [b"LINDEX", key, b"%d" % near]) == element
+    if not is_near and wanted.run(database, [b"LINDEX", key, b"%d" % far]) == element:
+        element, direction = b"starling-undo:taken:" + element, -direction
+        wanted.run(database, [b"LSET", key, b"%d" % far, element])
+    return bool(wanted.run(database, [b"LREM", key, b"%d" % direction, element]) == 1)

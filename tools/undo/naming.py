@@ -1,0 +1,60 @@
+"""Decides which writes the user has named as bad."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from dataclasses import dataclass, field
+
+from starling.tools.lib.archives.selection import CommandFilter
+from starling.tools.lib.archives.writes import OF_ALL_KEYS, UNKNOWN_DATABASE, Command, Writes, written_keys
+
+FLUSHES = (b"FLUSHALL", b"FLUSHDB")
+_DELETIONS = (b"DEL", b"UNLINK", b"GETDEL", *FLUSHES)
+
+
+@dataclass
+class Naming:
+    """A command must meet all conditions. One such command names its whole transaction or script."""
+
+    from_ms: int = 0
+    to_ms: int = 0
+    commands: CommandFilter = field(default_factory=CommandFilter)
+    ids: Collection[str] = ()
+    keys: Collection[tuple[int, bytes]] | None = None
+    only_deleted: bool = False
+
+    @property
+    def has_all_keys(self) -> bool:
+        return self.keys is None and not self.commands.patterns
+
+    def covers(self, database: int, key: bytes) -> bool:
+        """Whether --match and --keys allow the undo to change a key."""
+        if self.keys is not None and (database, key) not in self.keys and database != UNKNOWN_DATABASE:
+            return False
+        return self.commands.matches(key)
+
+    def named(self, batch: Writes, number: int, write: list[Command]) -> list[Command]:
+        """Returns the commands of a write that meet the conditions."""
+        if not self.from_ms <= batch.time_ms <= self.to_ms:
+            return []
+        if self.ids and f"{batch.id_prefix}{number}" not in self.ids:
+            return []
+        if self.only_deleted and not all(map(_only_deletes, write)):
+            return []
+        return [each for each in write if self.commands.fits(each) and self._has_listed_key(each)]
+
+    def _has_listed_key(self, command: Command) -> bool:
+        database, name, argv = command
+        if self.keys is None or name in OF_ALL_KEYS:
+            return True
+        return any(self.covers(database, each) for each in written_keys(argv))
+
+
+def _only_deletes(command: Command) -> bool:
+    """An index that is dropped with its documents comes with their deletions."""
+    _, name, argv = command
+    return name in _DELETIONS or changes_indexes(argv)
+
+
+def changes_indexes(argv: list[bytes]) -> bool:
+    return argv[0].startswith(b"FT.") and not argv[0].startswith(b"FT.SUG")

@@ -1,0 +1,101 @@
+"""Decides from the replayed values what becomes of each key."""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, field
+
+from starling.tools.lib.console.quoting import quoted
+from starling.tools.lib.console.stages import Findings
+from starling.tools.undo.groups import Groups
+from starling.tools.undo.key_list import Action
+from starling.tools.undo.store import KeyStore, Reference, Row, expiry_and_weight
+from starling.tools.undo.values import are_equal
+
+type Unit = list[Row]
+"""The keys that must be written in one step."""
+
+
+@dataclass
+class Totals:
+    """`growth` has about how many bytes the undo adds to each slot."""
+
+    keys: defaultdict[Action, Findings] = field(default_factory=lambda: defaultdict(Findings))
+    growth: Counter[int] = field(default_factory=Counter)
+    first_conflict: str = ""
+
+
+class Plan:
+    """It reads the store, so the workspace must be saved first."""
+
+    def __init__(self, store: KeyStore, together: Groups[int], now_ms: int) -> None:
+        self._store, self._together, self._now_ms = store, together, now_ms
+        self._causes: dict[int, Row | None] = {}
+
+    def action(self, row: Row) -> Action:
+        """Returns what the key needs, unless it is a conflict."""
+        if not self._is_due(row):
+            return Action(row.outcome or Action.NONE)
+        return Action.RESTORE if self._exists(row.wanted) else Action.DELETE
+
+    def _exists(self, reference: Reference) -> bool:
+        return reference is not None and not 0 < expiry_and_weight(reference)[0] <= self._now_ms
+
+    def _is_due(self, row: Row) -> bool:
+        if not row.differs or self._exists(row.actual) != self._exists(row.wanted):
+            return row.differs
+        return not are_equal(self._store.read(row.actual), self._store.read(row.wanted), self._now_ms)
+
+    def units(self) -> Iterator[Unit]:
+        """Yields the keys that are still to be written."""
+        seen: set[int] = set()
+        for row in self._store.pending():
+            if row.id not in self._together:
+                if self._is_due(row):
+                    yield [row]
+            elif (first := self._together.of(row.id)[0]) not in seen:
+                seen.add(first)
+                if unit := self.unit_of(row.id):
+                    yield unit
+
+    def unit_of(self, id_: int) -> Unit:
+        rows = self._store.by_ids(self._together.of(id_))
+        return [] if any(each.reason for each in rows) else [*filter(self._is_due, rows)]
+
+    def lines(self, totals: Totals) -> Iterator[tuple[Action, int, bytes, str]]:
+        """Yields the action, database, name and any reason of each key to list, and counts them."""
+        for row in self._store.listed():
+            action, reason = self.action(row), self._reason(row)
+            if reason:
+                action = Action.CONFLICT
+                if row.reason and not totals.first_conflict:
+                    totals.first_conflict = f"{quoted(row.key)}: {reason}"
+            elif action is Action.NONE and not row.is_affected:
+                continue
+            elif row.differs and action is not Action.NONE:
+                added = _weight(row.wanted) if action is Action.RESTORE else 0
+                totals.growth[row.slot] += added - _weight(row.actual) + len(row.key) * (row.actual is None)
+            totals.keys[action].add(row.database, row.key)
+            if action is not Action.NONE:
+                yield action, row.database, row.key, reason
+
+    def _reason(self, row: Row) -> str:
+        """A key that this run has written is done, whatever happens to the others later."""
+        if row.outcome and not row.differs:
+            return ""
+        if row.reason or row.id not in self._together:
+            return row.reason
+        members = self._together.of(row.id)
+        if members[0] not in self._causes:
+            self._causes[members[0]] = _first_conflict(self._store.by_ids(members))
+        cause = self._causes[members[0]]
+        return f"it must be undone together with {quoted(cause.key)}, where {cause.reason}" if cause else ""
+
+
+def _first_conflict(rows: Iterable[Row]) -> Row | None:
+    return next((each for each in rows if each.reason), None)
+
+
+def _weight(reference: Reference) -> int:
+    return 0 if reference is None else expiry_and_weight(reference)[1]

@@ -1,0 +1,134 @@
+"""Gives the needed keys the values that they had at the last restore point before the bad writes."""
+
+from __future__ import annotations
+
+import shutil
+import tempfile
+from collections.abc import Callable, Iterator
+from contextlib import closing
+from functools import partial
+from itertools import chain
+from pathlib import Path
+
+from starling.protocol.keyslot import key_slot
+from starling.protocol.rdb.file_records import KeyRecord
+from starling.tools.lib.archives.arrivals import CHUNK_BYTES, Chunk
+from starling.tools.lib.archives.catalog import Catalog, show_time
+from starling.tools.lib.archives.download import BASE, STREAM, download_chosen
+from starling.tools.lib.archives.points import Point, ShardPoint, Share, choose_shares
+from starling.tools.lib.archives.replay import left_to_sources
+from starling.tools.lib.archives.writes import OF_ALL_KEYS, Command, StreamParser, only_key
+from starling.tools.lib.bulk.reading.inputs import InputFile
+from starling.tools.lib.bulk.reading.large_key import LargeKey
+from starling.tools.lib.bulk.reading.rdb_file import RdbFile
+from starling.tools.lib.console.output import out
+from starling.tools.lib.console.stages import Stage
+from starling.tools.lib.files.temporary import temporary_space
+from starling.tools.undo.dependence import linked_keys, split, used_keys
+from starling.tools.undo.groups import Groups
+from starling.tools.undo.indexes import Indexes
+from starling.tools.undo.store import KeyStore
+from starling.tools.undo.survey import KEYS_MAX, Survey
+from starling.tools.undo.values import Value, from_record
+from starling.tools.undo.workspace import Workspace
+
+
+class Start:
+    """Up to this point, each shard's stream is replayed by itself, with the writes of slot moves.
+
+    `databases` has the one that each stream has selected at the point.
+    """
+
+    def __init__(self, catalog: Catalog, survey: Survey, store: KeyStore) -> None:
+        """Raises AdminError, or OSError for the storage."""
+        self.databases: dict[str, int] = {}
+        self._survey, slots = survey, survey.slots
+        with temporary_space("the restore point"):
+            folder = tempfile.TemporaryDirectory(prefix="starling-")
+        with folder:
+            self._folder = Path(folder.name)
+            self.point: Point = download_chosen(
+                catalog, partial(catalog.point_at, survey.start_ms), self._folder, slots
+            )
+            shares = [each for each in choose_shares(self.point.shards) if each.slots & slots]
+            state = max((each.state for each in self.point.shards), key=lambda each: each.databases)
+            self.workspace = Workspace(store, state)
+            self.indexes = Indexes(state) if survey.may_drop_indexes else None
+            with Stage(out, f"reading the keys of {show_time(self.point.time_ms)}") as self._stage:
+                for share in shares:
+                    self._replay(share.shard, share.owned, self.workspace)
+                    if not share.arriving:
+                        shutil.rmtree(self._folder / share.shard.stream)
+                for share in (each for each in shares if each.arriving):
+                    self._add_arriving(share)
+
+    def _add_arriving(self, share: Share) -> None:
+        """Of a slot that moves key by key, the target has the keys that the source has not."""
+        store, deleted = self.workspace.store, left_to_sources(share, lambda _: ())
+        store.remove_missing()
+        with closing(KeyStore()) as arriving:
+            self._replay(share.shard, frozenset(share.arriving), Workspace(arriving, share.shard.state))
+            rows = (each for each in arriving.all() if (each.database, each.key) not in deleted)
+            store.add((each.database, each.key, each.slot, arriving.read(each.actual)) for each in rows)
+
+    def _replay(self, shard: ShardPoint, slots: frozenset[int], keys: Workspace) -> None:
+        links: Groups[bytes] = Groups()
+        for _, _, argv in chain.from_iterable(self._writes(shard)):
+            if not only_key(argv[0]) and len(links) <= KEYS_MAX:
+                links.join(linked_keys(argv))
+        linked, is_named = links.around(filter(self._survey.is_needed, links)), self._survey.is_needed
+        takes_all = len(links) > KEYS_MAX
+
+        def is_needed(key: bytes) -> bool:
+            return (is_named(key) or key in linked or takes_all) and key_slot(key) in slots
+
+        keys.set_time(self.point.time_ms)
+        keys.store.add(self._snapshot_keys(shard, is_needed))
+        for write in self._writes(shard):
+            if self.indexes is not None:
+                self.indexes.apply(write, 0, is_bad=False)
+            for database, name, whole in write:
+                if name in OF_ALL_KEYS:
+                    _apply_to_all(keys, shard, slots, database, whole)
+                elif not (at := only_key(name)) or is_needed(whole[at]):
+                    _apply(keys, is_needed, database, whole)
+        keys.clear()
+
+    def _snapshot_keys(
+        self, shard: ShardPoint, is_needed: Callable[[bytes], bool]
+    ) -> Iterator[tuple[int, bytes, int, Value]]:
+        rdb = RdbFile(self._folder / shard.stream / "aof" / BASE)
+        if self.indexes is not None:
+            self.indexes.adopt(InputFile(rdb).definitions())
+        for part in rdb.parts():
+            if isinstance(part, KeyRecord | LargeKey) and is_needed(part.key):
+                record = part.record() if isinstance(part, LargeKey) else part.record
+                self._stage.keys += 1
+                yield part.database, part.key, key_slot(part.key), from_record(record, part.expire_ms)
+
+    def _writes(self, shard: ShardPoint) -> Iterator[list[Command]]:
+        parser, offset = StreamParser(shard, with_moves=True), shard.state.offset
+        with (self._folder / shard.stream / "aof" / STREAM).open("rb") as file:
+            while data := file.read(CHUNK_BYTES):
+                yield from parser.parse(Chunk(self.point.time_ms, shard, offset, data)).writes
+                offset += len(data)
+        self.databases[shard.stream] = parser.database
+
+
+def _apply(keys: Workspace, is_needed: Callable[[bytes], bool], database: int, whole: list[bytes]) -> None:
+    for argv in split(whole):
+        if (used := used_keys(database, argv)) and is_needed(used[0][1]):
+            for index, key, _ in used:
+                keys.open(index, key)
+            keys.actual.run(database, argv)
+            keys.make_room(sum(map(len, argv)))
+
+
+def _apply_to_all(
+    keys: Workspace, shard: ShardPoint, slots: frozenset[int], database: int, argv: list[bytes]
+) -> None:
+    keys.clear()
+    if argv[0] == b"SWAPDB":
+        keys.store.swap(int(argv[1]), int(argv[2]))
+    else:
+        keys.store.flush(range(shard.state.databases) if argv[0] == b"FLUSHALL" else [database], slots, "")
