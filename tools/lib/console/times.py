@@ -13,6 +13,7 @@ from starling.tools.lib.errors import AdminError
 
 _MILLISECOND = timedelta(milliseconds=1)
 _DAY = timedelta(days=1)
+_HALF_YEAR = timedelta(days=183)
 _EPOCH = datetime.fromtimestamp(0, UTC)
 _AHEAD_MAX = timedelta(hours=1)
 """A time of day that is about to come means today, and not yesterday."""
@@ -21,12 +22,12 @@ _ZONE_ADVICE = "Z for UTC, or an offset such as +01:00"
 # dateutil guesses: it takes 14.30 for a day, reverses the sign in UTC+1, and skips what it has no use for.
 # So it gets only texts of this shape, and without their zone.
 _TIME = re.compile(
-    r"""(?P<date>[^:]*?) (?:^|[\s:_]|(?<=\d)T)
-    (?P<clock>\d\d?:\d\d (?::\d\d (?:[.,]\d+)?)? (?:\s?[AP]M)? | (?<=T)\d{4}(?:\d\d(?:\.\d+)?)?)
+    r"""(?:(?:MON|TUE|WED|THU|FRI|SAT|SUN)[A-Z]*,?\s)? (?P<date>[^:]*?) (?:^|[\s:_]|(?<=\d)T)
+    (?P<clock>\d\d?:\d\d (?::\d\d (?:[.,]\d+)?)? (?:\s?[AP]M\b)? | (?<=T)\d{4}(?:\d\d(?:\.\d+)?)?)
     (?P<year>\s\d{4})? \s?
     (?: (?:UTC|GMT)?\s? (?P<sign>[+-]) (?P<hours>0?\d|1[0-4]) (?::?(?P<minutes>[0-5]\d))? (?:\s[A-Z]{3,5})?
-      | (?P<zone>[A-Z]{1,5}) )?
-    (?P<late_year>\s\d{4})? (?:\s\(.*\))?""",
+      | (?P<zone>[A-Z]{1,5}|[A-Z]+(?:/[A-Z_-]+)+) )?
+    (?P<late_year>\s\d{4})? (?:\s\(.*\)|;.*\sAGO)?""",
     re.VERBOSE | re.ASCII,
 )
 _YEAR_FIRST = re.compile(r"\d{4}([-/.])\d\d?\1\d\d?|\d{8}")
@@ -105,14 +106,21 @@ def _offset(parts: re.Match[str], time: datetime) -> timedelta:
     if name in ("Z", "UT", "UTC", "GMT"):
         return timedelta()
     # The hour in which summer time ends occurs twice, under two names.
-    times = (
-        time.replace(tzinfo=ZoneInfo(key), fold=fold) for key in available_timezones() for fold in (0, 1)
-    )
-    offsets = {each.utcoffset() or timedelta() for each in times if each.tzname() == name}
-    if len(offsets) != 1:
-        problem = "is the name of several time zones" if offsets else "is no known time zone on that date"
-        raise ValueError(f"{name} {problem}; write {_ZONE_ADVICE}")
-    return offsets.pop()
+    keys = [each for each in available_timezones() if "/" not in name or each.upper() == name]
+    times = [time.replace(tzinfo=ZoneInfo(key), fold=fold) for key in keys for fold in (0, 1)]
+    named = [each for each in times if "/" in name or each.tzname() == name]
+    zones, offsets = {each.tzinfo for each in named}, {each.utcoffset() or timedelta() for each in named}
+    # People also write CET for the time in Berlin in July, when only Tunis goes by that name.
+    in_summer = (each for each in times if each.tzinfo not in zones and each.dst())
+    if len(offsets) > 1:
+        problem = "has its clocks change at that time" if "/" in name else "is the name of several time zones"
+    elif any(not (other := each + _HALF_YEAR).dst() and other.tzname() == name for each in in_summer):
+        problem = "may or may not mean summer time on that date"
+    elif offsets:
+        return offsets.pop()
+    else:
+        problem = "is no known time zone on that date"
+    raise ValueError(f"{name} {problem}; write {_ZONE_ADVICE}")
 
 
 def parse_duration_ms(flag: str, text: str) -> int:

@@ -31,6 +31,10 @@ TIMES = {
         "Mon Jan 04 2027 15:03:07 GMT+0100 (Central European Standard Time)",
         "January 4, 2027, 2:03:07\N{NARROW NO-BREAK SPACE}PM UTC",
         "[04/Jan/2027:14:03:07 +0000]",
+        "Mon 2027-01-04 15:03:07 CET",
+        "Monday 2027-01-04 14:03:07 UTC; 2h 5min ago",
+        "Mon 2027-01-04 11:03:07 -03",
+        "2027-01-04 09:03:07 America/New_York",
         "1799071387",
         "@1799071387",
         "1799071387000",
@@ -43,6 +47,11 @@ TIMES = {
         "1799071387250",
     ],
     "2027-01-04T00:30:00Z": ["2027-01-04 0:30Z", "4 Jan 2027 12:30am UTC"],
+    "2027-07-04T12:03:00Z": [
+        "2027-07-04 14:03 CEST",
+        "Sun 2027-07-04 14:03 Europe/Berlin",
+        "2027-07-04 21:03 JST",
+    ],
     "2026-10-25T00:30:00Z": ["Sun Oct 25 02:30:00 CEST 2026"],
     "2026-10-25T01:30:00Z": ["Sun Oct 25 02:30:00 CET 2026"],
 }
@@ -51,7 +60,14 @@ BAD_TIMES = {
     "needs a time such as": ["", "yesterday", "20270104", "2027-01-04 14:03Z -5m", "2027-01-04 14:00-15:00"],
     "needs a time zone": ["2027-01-04 14:03:07", "04 Jan 2027 14:03:07.250", "4 Jan 2027 2:03 PM"],
     "several time zones": ["Mon Jan  4 14:03:07 CST 2027", "2027-01-04 14:03 IST"],
-    "no known time zone": ["2027-01-04 14:03 XYZ"],
+    "summer time": [f"2027-07-04 14:03 {each}" for each in ("CET", "EET", "EST", "PST")]
+    + ["2027-01-04 14:03 AEST"],
+    "clocks change": ["2026-10-25 02:30 Europe/Berlin", "2027-03-28 02:30 Europe/Berlin"],
+    "no known time zone": [
+        "2027-01-04 14:03 XYZ",
+        "2027-01-04 14:03 Europe/Atlantis",
+        "2027-01-04 14:03 CEST",
+    ],
     "whole date": ["04/01/2027 14:03Z", "4.1.2027 14:03Z", "27-01-04 14:03Z", "Jan 4 14:03:07 UTC"],
     "a day and a year": ["Jan 2027 5h 14:03Z"],
     "cannot be": ["2027-13-01 14:03Z", "2027-02-30 14:03Z", "2027-01-04 25:03Z", "2027-01-04 14:03 PM CST"],
