@@ -42,8 +42,6 @@ class _Handler(BaseHTTPRequestHandler):
         url, body = urlsplit(self.path), self.rfile.read(int(self.headers.get("Content-Length", 0)))
         method, name = self.command, url.path.removeprefix("/bucket").lstrip("/")
         query = parse_qs(url.query, keep_blank_values=True)
-        if "delete" in query:
-            method, name = "DELETE", body.decode().partition("<Key>")[2].partition("<")[0]
         self.server.requests.append(request := f"{method} {name}".strip())
         fault = (self.server.faults.get(request) or [None]).pop(0)
         if fault == HANG:
@@ -77,12 +75,14 @@ class _Handler(BaseHTTPRequestHandler):
                 objects[name] = body
             return 200, b"", {"x-amz-checksum-sha256": checksum}
         if method == "POST":
+            if "delete" in query:  # Not every store has the bulk delete.
+                return _error(501, "NotImplemented")
             if "uploadId" in query:
                 objects[name] = b"".join(parts[number] for number in sorted(parts))
             return 200, b"<Result><UploadId>1</UploadId><ETag>1</ETag></Result>", {}
         if method == "DELETE":
             objects.pop(name, None)
-            return 200, f"<DeleteResult><Deleted><Key>{name}</Key></Deleted></DeleteResult>".encode(), {}
+            return 204, b"", {}
         if not name:
             return 200, b"<ListBucketResult></ListBucketResult>", {}
         if name not in objects:

@@ -58,6 +58,7 @@ class Bucket:
         # A bucket with Object Lock refuses an upload without a checksum, and some older stores one with it.
         has_checksums = os.environ.get("AWS_REQUEST_CHECKSUM_CALCULATION", "").lower() != "when_required"
         config: S3Config = {"checksum_algorithm": "SHA256"} if has_checksums else {}
+        config["disable_bulk_delete"] = True  # Some stores lack it, and we delete one object at a time.
         try:
             if authority := os.environ.get("AWS_CA_BUNDLE"):
                 options["root_certificate"] = Path(authority).read_bytes()
