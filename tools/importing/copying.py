@@ -10,11 +10,12 @@ from typing import NamedTuple
 
 from rich.filesize import decimal
 
-from starling.protocol.rdb.errors import quote_key
+from starling.protocol.rdb.errors import UnsupportedKey, quote_key
 from starling.protocol.search_definitions import REDIS_MODULE_TYPE
 from starling.tools.importing.indexes import IndexCopy
 from starling.tools.importing.options import ImportOptions
 from starling.tools.importing.routing import StreamRouter
+from starling.tools.importing.skipped_keys import SkippedKeys, can_be_skipped
 from starling.tools.importing.source import Source, SourceUnavailableError
 from starling.tools.importing.target import ImportTarget
 from starling.tools.importing.writer import Writers
@@ -59,6 +60,7 @@ class Copy:
     def __init__(self, source: Source, target: ImportTarget, options: ImportOptions) -> None:
         self.feeds: dict[frozenset[int], Feed] = {}
         self.indexes = IndexCopy(skips=options.skip_unsupported)
+        self.skipped = SkippedKeys()
         self._target, self._database = target, options.database
         self._last_database = 0
         """The highest one that the target is known to have."""
@@ -101,6 +103,7 @@ class Copy:
                 "Let any reshard of the source finish. If the key stays, see 'Stray keys' in the import's "
                 "reference (docs/reference/import.md)"
             )
+        self._skip_unsupported(survey, inputs)
         self._check(survey, target)
         skipped = {name for file in inputs.files for name in file.rdb.skipped_modules}
         for file in inputs.files:
@@ -125,10 +128,39 @@ class Copy:
             requests = found.requests
         return accepted(self._target.primaries()[0], requests, skips=self.indexes.skips)
 
+    def _skip_unsupported(self, survey: Survey, inputs: Inputs) -> None:
+        self.skipped.forget(frozenset().union(*(file.slots for file in inputs.files)))
+        if not survey.unsupported.count:
+            return
+        what = f"{counted(survey.unsupported.count, 'key')}: {survey.unsupported}"
+        if not self.indexes.skips:
+            raise AdminError(f"the target cannot hold {what}. Pass --skip-unsupported to import the rest")
+        keys = (key for _, key in inputs.all_keys() if self._database in (None, key.database))
+        names = {
+            (it.database, it.key)
+            for it in keys
+            if type(it) is UnsupportedKey and can_be_skipped(it.type_name)
+        }
+        if len(names) < survey.unsupported.count:
+            raise AdminError(f"the target can neither hold nor skip {what}")
+        self.skipped.names |= names
+        say(f"warning: skipping {what}")
+
+    def report_skipped(self, *, is_source_replaced: bool) -> None:
+        """A source that becomes a replica loses the skipped keys, so they are saved once it is closed."""
+        if (found := self.skipped.findings()).count:
+            say(f"warning: the target lacks {counted(found.count, 'key')} of unsupported types: {found}.")
+            if is_source_replaced:
+                (feed,) = self.feeds.values()
+                with self._blame(), closing(Client(feed.address, feed.access)) as source:
+                    if denied := denials(source, ["DUMP", "PEXPIRETIME"]):
+                        raise AdminError(f"cannot save the skipped keys: the source {denied[0]}")
+                    path = self.skipped.save(source)
+                say(f"The source loses them too. Keep the file {path}, which `redis-cli --pipe` can load.")
+
     def _check(self, survey: Survey, target: FrozenTarget) -> None:
-        for keys in (survey.unsupported, survey.unfit):
-            if keys.count:
-                raise AdminError(f"the target cannot hold {counted(keys.count, 'key')}: {keys}")
+        if survey.unfit.count:
+            raise AdminError(f"the target cannot hold {counted(survey.unfit.count, 'key')}: {survey.unfit}")
         self._require_database(max(survey.keys, default=0))
         target.require_memory(target.layout, survey.slot_bytes)
         for primary in self._target.primaries():
@@ -182,7 +214,7 @@ class Copy:
             while feed.offset < end.offset:
                 with self._blame():
                     writes = [*feed.take(end)]
-                router.apply(writes)
+                router.apply(self.skipped.filtered(writes, slots) if self.indexes.skips else writes)
             if (feed.replication_id, feed.offset) != end:
                 raise SourceUnavailableError(f"{show(feed.address)} has restarted or failed over")
 
@@ -208,10 +240,16 @@ class Copy:
     def verify_totals(self, sources: Iterable[dict[str, str]], writers: Writers) -> int:
         """Compares the target with the sources' INFO at the drained offsets. Returns the number of keys."""
         wanted, found = _totals(sources), _totals(writers.each(lambda client: info(client, "keyspace")))
+        skipped = {f"db{index}": count for index, count in self.skipped.counts().items()}
         if self._database is not None:
-            selected = wanted.get(f"db{self._database}")
-            wanted = {"db0": selected} if selected else {}
-        if wanted != found:
+            name = f"db{self._database}"
+            wanted = {"db0": wanted[name]} if name in wanted else {}
+            skipped = {"db0": skipped.get(name, 0)}
+        if not all(
+            0 <= theirs - ours <= skipped.get(name, 0)
+            for name in wanted | found
+            for theirs, ours in zip(wanted.get(name, (0, 0)), found.get(name, (0, 0)), strict=True)
+        ):
             writers.require_import()
             raise AdminError(
                 f"verification failed: the source has {_show(wanted)}, but the target has {_show(found)}"

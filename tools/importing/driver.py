@@ -228,6 +228,7 @@ class Import:
             switch.stop_writes(self._drain)
             self._proof = Proof(self._source)
             self._verify()
+            self._copy.report_skipped(is_source_replaced=switch.makes_replica)
             writers.require_same_shards()
             switch.require_closed(writers.clients[0])
             self._share_libraries()  # It comes last, because an aborted import cannot undo it.
@@ -265,6 +266,7 @@ class Import:
         writers = self._writers
         pause_s = timed(self._source.refresh) + timed(self._verify)
         pause_s += timed(writers.require_same_shards) + timed(self._settle)
+        self._copy.report_skipped(is_source_replaced=False)
         writers.step("ABORT")
         self._effect = Effect.EMPTIED
         writers.wait_for_replicas()

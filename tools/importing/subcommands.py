@@ -77,7 +77,10 @@ def import_(
         typer.Option(min=0, help="Import only this database, into database 0."),
     ] = None,
     skip_unsupported: Annotated[
-        bool, typer.Option("--skip-unsupported", help="Leave out the search indexes that the target refuses.")
+        bool,
+        typer.Option(
+            "--skip-unsupported", help="Leave out the keys and search indexes that the target cannot hold."
+        ),
     ] = False,
     timeout: SourceTimeout = 120,
     replicate_from: ReplicateFrom = None,
