@@ -46,30 +46,28 @@ class FlushSlots:
 
 @value
 class SetSlotMigrating:
-    slot: int
+    slots: tuple[int, ...]
     node_id: str
 
 
 @value
 class SetSlotImporting:
-    slot: int
+    slots: tuple[int, ...]
     node_id: str
 
 
 @value
 class SetSlotStable:
-    slot: int
+    slots: tuple[int, ...]
 
 
 @value
 class SetSlotNode:
-    """CLUSTER SETSLOT NODE. `keys_left` is the number of keys that this node has in the slot. The slot's
-    owner refuses to give the slot away unless that is 0.
-    """
+    """CLUSTER SETSLOT NODE. This node has keys in the slots `with_keys`, which it refuses to give away."""
 
-    slot: int
+    slots: tuple[int, ...]
     node_id: str
-    keys_left: int
+    with_keys: tuple[int, ...] = ()
 
 
 @value

@@ -239,9 +239,9 @@ class NodeEngineHost:
         # The core's effects must not run in the middle of a request.
         self._world.call_at(self._world.now_ms(), lambda: driver.when_saved(lambda: done(driver.save_error)))
 
-    def setslot_done(self, session: Session, slot: int, wait_ms: int | None) -> Reply:
+    def setslot_done(self, session: Session, slots: tuple[int, ...], wait_ms: int | None) -> Reply:
         return self._cluster.open_slots.setslot_done(
-            session, slot, wait_ms, may_wait=not self._node.engine.is_nested()
+            session, slots, wait_ms, may_wait=not self._node.engine.is_nested()
         )
 
     def begin_failover(self, target: tuple[str, int] | None, *, timeout_ms: int, forces: bool) -> None:

@@ -196,7 +196,7 @@ class Host(Protocol):
     def when_config_saved(self, done: Callable[[str], None]) -> None:
         """Calls `done` with "" once the durable changes of nodes.conf are on disk, or with an error."""
 
-    def setslot_done(self, session: Session, slot: int, wait_ms: int | None) -> Reply:
+    def setslot_done(self, session: Session, slots: tuple[int, ...], wait_ms: int | None) -> Reply:
         """Sends the slot state changed by CLUSTER SETSLOT to the replicas. Returns OK, or the sentinel LATER
         if the reply must wait for their acknowledgement, for at most `wait_ms` if that is given.
         """

@@ -104,7 +104,7 @@ class RecordingHost(QuietHost):
     def reload(self, *, saves: bool, flushes: bool) -> str | None:
         return self.refuses or None
 
-    def setslot_done(self, _session: Session, _slot: int, _wait_ms: int | None) -> Reply:
+    def setslot_done(self, _session: Session, _slots: tuple[int, ...], _wait_ms: int | None) -> Reply:
         return OK
 
     def migrate(self, session: Session, request: Migration) -> None:

@@ -25,6 +25,7 @@ from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import SYNTAX, CommandError
 from starling.cluster.store.keyspace import Keyspace
 from starling.cluster.store.values.string import INT64_MAX
+from starling.protocol.gossip import slotset
 from starling.protocol.keyslot import SLOTS, key_slot
 from starling.protocol.resp.types import OK, Reply
 
@@ -157,31 +158,46 @@ def cluster_setslot(ctx: Context, slot_text: bytes, action: bytes, *args: bytes)
     if core.was_drained and action.lower() == b"node" and len(args) == 1 and core.members.get(text(args[0])):
         # redis-cli reports each moved slot to all nodes that were primaries when it started, and would stop
         # at an error. This node learns the new owner by gossip.
-        slot_number(slot_text)
+        _slot_list(slot_text)
         return OK
     if core.me.is_replica:
         raise CommandError("ERR Please use SETSLOT only with masters.")
-    slot = slot_number(slot_text)
+    slots = _slot_list(slot_text)
     wait_ms = None
     if len(args) > 1 and args[-2].upper() == b"TIMEOUT":
         wait_ms = (timeout_ms(ctx, args[-1]) or INT64_MAX) - ctx.clock.monotonic_ms()
         args = args[:-2]
-    run_admin_command(ctx, _setslot_command(ctx, slot, action.lower(), args))
-    return ctx.server.host.setslot_done(ctx.session, slot, wait_ms)
+    run_admin_command(ctx, _setslot_command(ctx, slots, action.lower(), args))
+    return ctx.server.host.setslot_done(ctx.session, slots, wait_ms)
 
 
-def _setslot_command(ctx: Context, slot: int, name: bytes, args: tuple[bytes, ...]) -> AdminCommand:
+def _slot_list(arg: bytes) -> tuple[int, ...]:
+    """Parses a slot, or a list such as `0-99,200`, which Redis refuses. Raises CommandError."""
+    slots = 0
+    for part in arg.split(b","):
+        first_text, dash, last_text = part.partition(b"-")
+        first, last = slot_number(first_text), slot_number(last_text if dash else first_text)
+        if first > last:
+            raise CommandError(f"ERR start slot number {first} is greater than end slot number {last}")
+        slots |= slotset.from_ranges([(first, last)])
+    return tuple(slotset.to_slots(slots))
+
+
+def _setslot_command(
+    ctx: Context, slots: tuple[int, ...], name: bytes, args: tuple[bytes, ...]
+) -> AdminCommand:
     if name == b"stable" and not args:
-        return SetSlotStable(slot)
+        return SetSlotStable(slots)
     if len(args) != 1:
         raise CommandError(SETSLOT_MISUSE)
     node_id = text(args[0])
     if name == b"migrating":
-        return SetSlotMigrating(slot, node_id)
+        return SetSlotMigrating(slots, node_id)
     if name == b"importing":
-        return SetSlotImporting(slot, node_id)
+        return SetSlotImporting(slots, node_id)
     if name == b"node":
-        return SetSlotNode(slot, node_id, _keys_left(ctx, slot, ctx.server.databases))
+        with_keys = tuple(slot for slot in slots if _keys_left(ctx, slot, ctx.server.databases))
+        return SetSlotNode(slots, node_id, with_keys)
     raise CommandError(SETSLOT_MISUSE)
 
 

@@ -521,14 +521,13 @@ class Slots:
         mine = self._me.owned
         self._mine_changed(without(mine, mine_before), without(mine_before, mine))
 
-    def hand_over(self, slot: int, owner: Peer) -> None:
-        """Gives one of our slots to `owner`, for SETSLOT NODE. Clients are redirected at once, but this node
-        keeps announcing the slot until `owner` does, so that other nodes never see it unassigned.
+    def hand_over(self, slots: int, owner: Peer) -> None:
+        """Gives some of our slots to `owner`, for SETSLOT NODE. Clients are redirected at once, but this node
+        keeps announcing the slots until `owner` does, so that other nodes never see them unassigned.
         """
         if not self._settings.write_acks:
             # The new owner needs this epoch anyway. It shows after a restart that we were not the target.
             self._epochs.see(self._me.config_epoch + 1)
-        slots = 1 << slot
         self._forgotten.discard(slots)
         # This transition is always legal: a handed-over or deleted slot is never owned by this node.
         self._states.apply(SlotEvent.HAND_OVER, slots, owner.node_id)

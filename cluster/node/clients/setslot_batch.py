@@ -19,9 +19,9 @@ class Setslot:
     state or the wait has timed out. `has_timeout` is set if the command had the TIMEOUT option.
     """
 
-    slot: int
+    claims: int
+    """The slotset of the slots that this node must have claimed before it replies."""
     offset: int
-    is_claim: bool
     until_ms: int
     reply: Reply = None
     has_timeout: bool = False
@@ -53,7 +53,7 @@ class SetslotBatch(Wait):
         try:
             while self._accepts(reader.peek()) and (argv := reader.next()) is not None:
                 if (reply := serve(self.session, argv)) is not LATER:
-                    self.commands.append(Setslot(0, 0, is_claim=False, until_ms=0, reply=reply))
+                    self.commands.append(Setslot(0, 0, until_ms=0, reply=reply))
         finally:
             self._is_filling = False
 

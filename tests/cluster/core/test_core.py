@@ -85,7 +85,7 @@ def test_a_claim_is_saved_before_it_is_sent() -> None:
 def test_inputs_whose_effects_are_taken_together_share_a_write() -> None:
     core = make_core(members=1)
     core.execute(core.now_ms, AddSlots((1,)))
-    core.execute(core.now_ms, SetSlotMigrating(1, node_id(1)))
+    core.execute(core.now_ms, SetSlotMigrating((1,), node_id(1)))
     effects = execute(core, BumpEpoch())
     (saved,) = [effect for effect in effects if isinstance(effect, Persist)]
     assert saved.durable
@@ -139,7 +139,7 @@ def test_changed_settings_are_announced() -> None:
 def test_only_changes_that_must_survive_a_power_loss_are_fsynced_at_once() -> None:
     core = make_core(members=1)
     execute(core, AddSlots((1,)))
-    core.execute(core.now_ms, SetSlotMigrating(1, node_id(1)))
+    core.execute(core.now_ms, SetSlotMigrating((1,), node_id(1)))
     assert [effect.durable for effect in core.take_effects() if isinstance(effect, Persist)] == [False]
     assert [effect.durable for effect in execute(core, BumpEpoch()) if isinstance(effect, Persist)] == [True]
 

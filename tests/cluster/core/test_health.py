@@ -84,7 +84,7 @@ def test_a_minority_is_down_and_serves_again_after_the_rejoin_delay() -> None:
 
 def test_a_migrating_slot_needs_a_routing_check() -> None:
     core = one_of_three_primaries()
-    core.execute(core.now_ms, SetSlotMigrating(7, node_id(1)))
+    core.execute(core.now_ms, SetSlotMigrating((7,), node_id(1)))
     assert [slot for slot in range(10) if not core.serving[slot]] == [7]
 
 

@@ -46,8 +46,8 @@ def populated_core() -> Core:
     core.peers[node_id(2)].failed = True
     core.peers[node_id(3)].suspected = True
     core.peers[node_id(3)].hostname = "three.example.org"
-    core.execute(core.now_ms, SetSlotMigrating(3, node_id(1)))
-    core.execute(core.now_ms, SetSlotImporting(150, node_id(1)))
+    core.execute(core.now_ms, SetSlotMigrating((3,), node_id(1)))
+    core.execute(core.now_ms, SetSlotImporting((150,), node_id(1)))
     core.epochs.last_vote = 2
     return core
 
@@ -170,8 +170,8 @@ def random_command(rng: Random, core: Core) -> AdminCommand:
     slot, slots = rng.randrange(8), tuple(slot for slot in range(8) if rng.random() < 0.3)
     other = rng.choice((core.me.node_id, *map(node_id, range(1, 5))))
     choices: tuple[AdminCommand, ...] = (
-        AddSlots(slots), DelSlots(slots), FlushSlots(), SetSlotMigrating(slot, other),
-        SetSlotImporting(slot, other), SetSlotNode(slot, other, 0), SetSlotNode(slot, other, 0),
+        AddSlots(slots), DelSlots(slots), FlushSlots(), SetSlotMigrating((slot,), other),
+        SetSlotImporting((slot,), other), SetSlotNode((slot,), other), SetSlotNode((slot,), other),
         Replicate(other, 0), Replicate(other, 0), FailoverCommand("TAKEOVER"), Forget(other),
         Reset(slot < 4, 0),
     )  # fmt: skip

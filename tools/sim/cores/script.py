@@ -156,13 +156,14 @@ def parse_admin_command(
         case ["flushslots"]:
             return admin_commands.FlushSlots()
         case ["setslot", slot, "migrating", node_id]:
-            return admin_commands.SetSlotMigrating(parse.slot(slot), node_id)
+            return admin_commands.SetSlotMigrating(slots_in([slot]), node_id)
         case ["setslot", slot, "importing", node_id]:
-            return admin_commands.SetSlotImporting(parse.slot(slot), node_id)
+            return admin_commands.SetSlotImporting(slots_in([slot]), node_id)
         case ["setslot", slot, "stable"]:
-            return admin_commands.SetSlotStable(parse.slot(slot))
+            return admin_commands.SetSlotStable(slots_in([slot]))
         case ["setslot", slot, "node", node_id, *keys]:
-            return admin_commands.SetSlotNode(parse.slot(slot), node_id, _keys_in(keys))
+            slots = slots_in([slot])
+            return admin_commands.SetSlotNode(slots, node_id, slots if _keys_in(keys) else ())
         case ["replicate", node_id, *keys]:
             return admin_commands.Replicate(node_id, _keys_in(keys))
         case ["failover"]:
@@ -425,10 +426,10 @@ class Script:
             return
         source = max(owners, key=lambda node: node.core.me.config_epoch)
         others = [node for node in self.cluster.running() if node not in (target, source)]
-        assign_slot = admin_commands.SetSlotNode(slot, self.cluster.id(name), 0)
+        assign_slot = admin_commands.SetSlotNode((slot,), self.cluster.id(name))
         steps: list[tuple[SimNode, admin_commands.AdminCommand]] = [
-            (target, admin_commands.SetSlotImporting(slot, self.cluster.id(source.name))),
-            (source, admin_commands.SetSlotMigrating(slot, self.cluster.id(name))),
+            (target, admin_commands.SetSlotImporting((slot,), self.cluster.id(source.name))),
+            (source, admin_commands.SetSlotMigrating((slot,), self.cluster.id(name))),
             *((node, assign_slot) for node in (target, source, *others) if not node.core.me.is_replica),
         ]
         for node, command in steps[:count]:

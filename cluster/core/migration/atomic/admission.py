@@ -86,14 +86,13 @@ def _check_overlap(members: parts.Members, slot_map: parts.SlotMap, slots: int) 
 def check_command(members: parts.Members, slot_map: parts.SlotMap, command: AdminCommand) -> None:
     """Raises CommandRefused if a CLUSTER subcommand would interfere with one of this primary's migrations."""
     match command:
-        case AddSlots() | DelSlots():
+        case AddSlots() | DelSlots() | SetSlotMigrating() | SetSlotImporting():
             _require_unused(members, slot_map, slotset.from_slots(command.slots))
         case FlushSlots():
             _require_unused(members, slot_map, members.me.owned)
-        case SetSlotMigrating() | SetSlotImporting():
-            _require_unused(members, slot_map, 1 << command.slot)
-        case SetSlotNode() if command.node_id != slot_map.owners.id_of(command.slot):
-            _require_unused(members, slot_map, 1 << command.slot)
+        case SetSlotNode():
+            if moved := [slot for slot in command.slots if slot_map.owners.id_of(slot) != command.node_id]:
+                _require_unused(members, slot_map, slotset.from_slots(moved))
         case Replicate() if not members.me.owned and slots_of(slot_map.own_migrations.values(), UNDECIDED):
             raise CommandRefused("TRYAGAIN Slots are being handed over")
         case Forget():

@@ -1,4 +1,7 @@
-"""CLUSTER SETSLOT: the commands that open, close and complete a slot migration."""
+"""CLUSTER SETSLOT: the commands that open, close and complete a slot migration.
+
+Each command changes all its slots or none, with one save and one announcement.
+"""
 
 from __future__ import annotations
 
@@ -52,16 +55,18 @@ class SetslotCommands:
 
     def migrating(self, command: SetSlotMigrating) -> None:
         self._require_primary()
-        if self._slot_map.owners[command.slot] is not self._me:
-            raise CommandRefused(f"ERR I'm not the owner of hash slot {command.slot}")
+        for slot in command.slots:
+            if self._slot_map.owners[slot] is not self._me:
+                raise CommandRefused(f"ERR I'm not the owner of hash slot {slot}")
         target = self._target(command.node_id, "I don't know about node")
-        before = self._members.get(self._slot_map.migrating.get(command.slot, ""))
-        if before is not None and before is not target and self._can_continue(before):
-            # Two tools are migrating this slot at once. Each would move some keys to its own target, and the
-            # target that ends up without the slot would delete its keys.
-            raise CommandRefused(f"ERR Hash slot {command.slot} is already migrating to {before.node_id}")
-        self._slot_map.marks.set_migrating((command.slot,), target.node_id)
-        self._slots.stop_defending(1 << command.slot)
+        for slot in command.slots:
+            before = self._members.get(self._slot_map.migrating.get(slot, ""))
+            if before is not None and before is not target and self._can_continue(before):
+                # Two tools are migrating this slot at once. Each would move some keys to its own target, and
+                # the target that ends up without the slot would delete its keys.
+                raise CommandRefused(f"ERR Hash slot {slot} is already migrating to {before.node_id}")
+        self._slot_map.marks.set_migrating(command.slots, target.node_id)
+        self._slots.stop_defending(slotset.from_slots(command.slots))
         self._changed()
 
     def _can_continue(self, target: Peer) -> bool:
@@ -72,15 +77,16 @@ class SetslotCommands:
 
     def importing(self, command: SetSlotImporting) -> None:
         self._require_primary()
-        if self._slot_map.owners[command.slot] is self._me:
-            raise CommandRefused(f"ERR I'm already the owner of hash slot {command.slot}")
+        for slot in command.slots:
+            if self._slot_map.owners[slot] is self._me:
+                raise CommandRefused(f"ERR I'm already the owner of hash slot {slot}")
         source = self._target(command.node_id, "I don't know about node")
-        self._slot_map.marks.set_importing((command.slot,), source.node_id)
+        self._slot_map.marks.set_importing(command.slots, source.node_id)
         self._changed()
 
     def stable(self, command: SetSlotStable) -> None:
         self._require_primary()
-        self._slot_map.marks.close(migrating=(command.slot,), importing=(command.slot,))
+        self._slot_map.marks.close(migrating=command.slots, importing=command.slots)
         self._changed()
 
     def node(self, command: SetSlotNode) -> None:
@@ -92,41 +98,53 @@ class SetslotCommands:
         asks a majority first (claims.py).
         """
         self._require_primary()
-        slot = command.slot
         target = self._target(command.node_id, "Unknown node")
-        was_mine = self._slot_map.owners[slot] is self._me
-        if was_mine and target is not self._me and command.keys_left:
-            raise CommandRefused(
-                f"ERR Can't assign hashslot {slot} to a different node while I still hold keys "
-                "for this hash slot."
-            )
-        if not command.keys_left:
-            self._slot_map.marks.close(migrating=(slot,))
-        if target is not self._me:
-            self._slot_map.marks.drop_accepted(1 << slot)
-        imported = slot in self._slot_map.importing and not self._slot_map.is_restoring(slot)
-        if target is self._me and imported and self._env.settings.write_acks:
-            self._slots.accept(1 << slot)
-            return
-        if target is self._me:
-            self._slot_map.marks.close(importing=(slot,))
-            if imported and self._config_epoch.take_greatest():
-                self._outbox.trace(
-                    "warning",
-                    f"configEpoch updated to {self._me.config_epoch} after importing slot {slot}",
+        for slot in command.with_keys if target is not self._me else ():
+            if self._slot_map.owners[slot] is self._me:
+                raise CommandRefused(
+                    f"ERR Can't assign hashslot {slot} to a different node while I still hold keys "
+                    "for this hash slot."
                 )
-            self._slots.claim(1 << slot, imported=imported)
-        elif was_mine:
-            self._slots.hand_over(slot, target)
+        self._slot_map.marks.close(migrating={*command.slots}.difference(command.with_keys))
+        if target is self._me:
+            self._take(command.slots)
         else:
+            self._give(command, target)
+
+    def _take(self, slots: tuple[int, ...]) -> None:
+        slot_map = self._slot_map
+        moved = [slot for slot in slots if slot in slot_map.importing and not slot_map.is_restoring(slot)]
+        imported = slotset.from_slots(moved)
+        if imported and self._env.settings.write_acks:
+            self._slots.accept(imported)
+        elif imported:
+            slot_map.marks.close(importing=moved)
+            if self._config_epoch.take_greatest():
+                text = slotset.ranges_text(slotset.to_ranges(imported), ",", is_short=True)
+                self._outbox.trace(
+                    "warning", f"configEpoch updated to {self._me.config_epoch} after importing slot {text}"
+                )
+            self._slots.claim(imported, imported=True)
+            self._changed()
+        if others := slotset.without(slotset.from_slots(slots), imported):
+            slot_map.marks.close(importing=slotset.to_slots(others))
+            self._slots.claim(others)
+            self._changed()
+
+    def _give(self, command: SetSlotNode, target: Peer) -> None:
+        slots = slotset.from_slots(command.slots)
+        mine = slots & self._me.owned
+        self._slot_map.marks.drop_accepted(slots)
+        if others := slots ^ mine:
             # The new owner's own claim will follow, so this change need not be saved at once.
-            self._slots.bind(1 << slot, target)
-            if command.keys_left:
-                # The target's claim arrived before this command, so the check for remaining keys did not
-                # apply. Reopen the slot, so that a tool can still move them.
-                self.keys_loaded(KeysLoaded((slot,)))
-            return
-        self._changed()
+            self._slots.bind(others, target)
+        if command.with_keys:
+            # The target's claim arrived before this command, so the check for remaining keys did not apply.
+            # Reopen the slots, so that a tool can still move them.
+            self.keys_loaded(KeysLoaded(command.with_keys))
+        if mine:
+            self._slots.hand_over(mine, target)
+            self._changed()
 
     def keys_loaded(self, command: KeysLoaded) -> None:
         """Makes keys reachable that are in slots this primary does not own, for example after restoring a

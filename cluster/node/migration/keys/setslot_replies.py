@@ -88,7 +88,7 @@ class OpenSlots:
                 in_doubt.resolve(slot, list(in_doubt.by_slot[slot]))
 
     def setslot_done(
-        self, session: Session, slot: int, wait_ms: int | None = None, *, may_wait: bool
+        self, session: Session, slots: tuple[int, ...], wait_ms: int | None = None, *, may_wait: bool
     ) -> Reply:
         """Returns the reply to a CLUSTER SETSLOT that has just been applied locally: OK, or LATER (which
         blocks the client) if replicas must first acknowledge the new slot state. `wait_ms` is the command's
@@ -100,7 +100,8 @@ class OpenSlots:
         # No slot state changed and the slot is not open here, so there is nothing to wait for. This covers
         # nodes that take no part in the migration, and the source of a finished migration, which keeps its
         # MIGRATING state.
-        if self._offset == before and not (slot in core.migrating or slot in core.importing):
+        is_open = any(slot in core.migrating or slot in core.importing for slot in slots)
+        if self._offset == before and not is_open:
             return OK
         if self._write_acks.is_on and (self._offset != before or not self._replicas.have_marks(self._offset)):
             # Treat the state change as a write: a replica that does not acknowledge it leaves the in-sync
@@ -115,7 +116,7 @@ class OpenSlots:
         until_ms = self._world.now_ms() + (
             wait_ms or (confirm_ms if self._write_acks.is_on else REPLICA_WAIT_MS)
         )
-        request = Setslot(slot, self._offset, slotset.contains(core.slot_map.marks.accepted, slot), until_ms)
+        request = Setslot(core.slot_map.marks.accepted & slotset.from_slots(slots), self._offset, until_ms)
         request.has_timeout = wait_ms is not None
         if not may_wait or self._is_done(request):
             return OK
@@ -179,11 +180,11 @@ class OpenSlots:
     def _is_done(self, request: Setslot) -> bool:
         if self._write_acks.is_on and not self._core.outbox.is_durable:
             return False
-        if request.is_claim:
+        if request.claims:
             # A source that has given away its last slot may be removed as soon as we reply. If the majority
             # needs its vote, it must first have handed that over.
             voters = self._core.voters
             may_wait = self._world.now_ms() < request.until_ms
             awaits_vote = may_wait and voters.needs_every_vote() and voters.lag_behind_owners()
-            return slotset.contains(self._core.me.claims, request.slot) and not awaits_vote
+            return not (slotset.without(request.claims, self._core.me.claims) or awaits_vote)
         return self._replicas.have_marks(request.offset)

@@ -116,7 +116,7 @@ def test_a_handed_over_slot_goes_to_the_successor_of_a_replaced_target() -> None
         core = make_core(epoch=3, slots=(1, 2))
         add_member(core, 1, slots=range(5, 9), epoch=1)
         add_member(core, 2, of=1)
-        core.execute(core.now_ms, SetSlotNode(2, node_id(1), 0))
+        core.execute(core.now_ms, SetSlotNode((2,), node_id(1)))
         assert core.owners[2] is core.peers[node_id(1)]
         if announced:
             deliver(core, 1, rumor(1, bus.ClaimFact(node_id(1), 2, 1, node_id(2), 0)))

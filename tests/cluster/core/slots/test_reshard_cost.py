@@ -40,7 +40,7 @@ def test_slots_that_move_between_other_nodes_share_a_write():
     add_member(core, 1, slots=range(100), epoch=4)
     add_member(core, 2, slots=range(100, 200), epoch=5)
     effects_of(core, [], SLOT_SAVE_DELAY_MS)
-    effects = effects_of(core, [SetSlotNode(slot, node_id(2), 0) for slot in range(10)], SLOT_SAVE_DELAY_MS)
+    effects = effects_of(core, [SetSlotNode((slot,), node_id(2)) for slot in range(10)], SLOT_SAVE_DELAY_MS)
     assert sum(isinstance(each, Persist) for each in effects) == 1
 
 

@@ -16,8 +16,8 @@ MIGRATING, IMPORTED, MINE, FOREIGN = 7, 9001, 1, 9000
 def primary(**settings: Any) -> Core:
     core = make_core(slots=range(8192), epoch=1, **settings)
     add_member(core, 1, slots=range(8192, 16384), epoch=2)
-    core.execute(core.now_ms, SetSlotMigrating(MIGRATING, node_id(1)))
-    core.execute(core.now_ms, SetSlotImporting(IMPORTED, node_id(1)))
+    core.execute(core.now_ms, SetSlotMigrating((MIGRATING,), node_id(1)))
+    core.execute(core.now_ms, SetSlotImporting((IMPORTED,), node_id(1)))
     return core
 
 

@@ -356,3 +356,38 @@ def test_setslot_with_a_timeout_reports_a_missing_ack(option, reply):
     assert run.source.call("CLUSTER", "SETSLOT", "0", *migrating) == b"OK"
     run.cluster.network.cut([run.source.host], [run.source_replica.host])
     assert run.source.call("CLUSTER", "SETSLOT", "1", *migrating).startswith(reply)
+
+
+@with_and_without_acks
+def test_a_list_of_slots_moves_with_one_epoch_and_survives_a_failover(acks):
+    run = Migrating(acks)
+    moved, listed = {*range(1, 2000), 3000}, "1-1999,3000"
+
+    def set_slots(host, action, other):
+        return host.call("CLUSTER", "SETSLOT", listed, action, id_of(other))
+
+    assert set_slots(run.target, "IMPORTING", run.source) == b"OK"
+    assert set_slots(run.source, "MIGRATING", run.target) == b"OK"
+    run.fail_over(run.target, target := run.target_replica)
+    core = target.node.core
+    assert core.importing.keys() == run.source.node.core.migrating.keys() == moved
+    epoch = core.me.config_epoch
+    assert set_slots(target, "NODE", target) == b"OK"
+    assert {core.owners.id_of(slot) for slot in moved} == {id_of(target)}
+    assert set_slots(run.source, "NODE", target) == b"OK"
+    run.settle()
+    assert not run.open_slots() and core.me.config_epoch <= epoch + 1
+
+
+def test_a_list_of_slots_changes_all_or_none():
+    run = Migrating(0)
+    assert run.call("SET", KEY, "stays") == b"OK"
+    for host, slots, action, other, error in (
+        (run.source, "0-9", "NODE", run.target, "Can't assign hashslot 0 "),
+        (run.source, "0-9,16000", "MIGRATING", run.target, "not the owner of hash slot 16000"),
+        (run.third, "0-9,16000", "IMPORTING", run.source, "already the owner of hash slot 16000"),
+        (run.source, "9-1", "MIGRATING", run.target, "greater than end slot"),
+        *((run.source, each, "NODE", run.target, "Invalid or out") for each in ("1,", "1-", "-1", "1-16384")),
+    ):
+        assert error in str(host.call("CLUSTER", "SETSLOT", slots, action, id_of(other)))
+    assert not run.open_slots() and run.source.node.core.owners.id_of(9) == id_of(run.source)
