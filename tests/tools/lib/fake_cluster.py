@@ -239,6 +239,8 @@ class FakeClient(Client):
         return sorted(self._selected(node).get(int(args[0]), {}))[: int(args[1])]
 
     def _cluster_setslot(self, node: FakeNode, args: list[str]) -> Any:
+        if not args[0].isdigit():
+            return self._error("ERR Invalid or out of range slot")
         slot, what, other = int(args[0]), args[1], args[-1]
         if node.primary_id:
             return self._error("ERR Please use SETSLOT only with masters.")

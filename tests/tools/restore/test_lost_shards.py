@@ -14,9 +14,10 @@ from starling.testing import Server
 from starling.tools.lib.archives.catalog import open_catalog
 from starling.tools.lib.archives.points import choose_shares, stale_slots
 from starling.tools.lib.bulk.writing.passes import Passes
-from starling.tools.lib.client.connection import ServerError, checked
+from starling.tools.lib.client.connection import Client, ServerError, checked
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.nodes.keyspace import database_sizes, in_database
+from starling.tools.lib.nodes.topology import own_view
 from starling.tools.lib.storage.locations import Folder
 from starling.tools.testing.cluster import Cluster
 from starling.tools.testing.options import Options
@@ -130,6 +131,26 @@ def test_an_archive_brings_a_shard_back_despite_an_interruption_and_a_failover(
             "the question", lambda: "brings deleted keys back" in starling("fix", where, code=1), pause_s=0.2
         )
         assert held(cluster.nodes) == DATA | {KEYS[0]: None}
+
+
+def test_a_whole_shard_takes_a_few_requests_and_one_epoch_per_new_owner(tmp_path, starling, count_setslots):
+    backup, directives = tmp_path / "backup", {"appendonly": "yes", "appendfsync": "always"}
+    with Cluster(tmp_path / "cluster", replicas=1, write_acks="auto", directives=directives) as cluster:
+        primary = cluster.primary_of(KEYS[0])
+        shard = cluster.shard_of(primary)
+        owners = [node for node in cluster.primaries() if node not in shard]
+        primary.admin.call_all([("SET", *pair) for pair in DATA.items()])
+        starling("backup", at(primary.port), backup)
+        lost_epoch = own_view(primary.admin).epoch
+        for node in shard:
+            node.kill()
+        sizes = count_setslots(Client)
+        starling("restore", at(owners[0].port), backup, "--lost-shards", "--yes")
+        assert sum(sizes) == 6, "each new owner opens its part, claims it, and hears of the other's"
+        until("the keys", lambda: held(owners) == DATA)
+        for node in owners:
+            assert own_view(node.admin).epoch > lost_epoch and not own_view(node.admin).importing
+            assert "cluster|bumpepoch:calls=1," in node.admin.text("INFO", "commandstats")
 
 
 def run(*args):

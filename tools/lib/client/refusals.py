@@ -22,6 +22,7 @@ class Refusal(Enum):
     UNKNOWN_NODE = "Unknown node"
     FAILOVER_ON_PRIMARY = "FAILOVER to a replica"
     SETSLOT_ON_REPLICA = "SETSLOT only with"
+    INVALID_SLOT = "Invalid or out of range slot"
     NO_MIGRATIONS = "No migrations ongoing"
     NO_SUCH_KEY = "no such key"
     NO_DATA_CHECK = "Unrecognized REPLCONF option|syntax error"

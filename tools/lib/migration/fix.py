@@ -24,7 +24,7 @@ from starling.tools.lib.migration import lost_shards
 from starling.tools.lib.migration.conflicts import ConflictError, OnConflict
 from starling.tools.lib.migration.exclusion import exclusive_operation
 from starling.tools.lib.migration.lost_shards import Report
-from starling.tools.lib.migration.transfer import SLOTS_AT_ONCE, Transfer, set_slots
+from starling.tools.lib.migration.transfer import SLOTS_AT_ONCE_MAX, Transfer, set_slots
 from starling.tools.lib.nodes.keyspace import count_in_slots
 from starling.tools.lib.nodes.migrations import cluster_migrations
 from starling.tools.lib.nodes.replicas import shortage
@@ -219,8 +219,8 @@ class _Repair:
                 # The target already claims one of the slots. Make its claim win, or it would delete its keys.
                 require_serving(cluster, target)
                 cluster.client(target).call("CLUSTER", "BUMPEPOCH")
-            for start in range(0, len(slots), SLOTS_AT_ONCE):
-                self._transfer.run(slots[start : start + SLOTS_AT_ONCE], source, target)
+            for start in range(0, len(slots), SLOTS_AT_ONCE_MAX):
+                self._transfer.run(slots[start : start + SLOTS_AT_ONCE_MAX], source, target)
 
     def _close(self, slots: list[int]) -> None:
         """Cancels, with SETSLOT STABLE, the migration of slots whose keys are all still at their owner.
@@ -245,8 +245,8 @@ class _Repair:
                 require_serving(cluster, member)
                 set_slots(cluster.client(member), marked, "STABLE")
         for member in cluster.primaries:
-            for slot in sorted(member.slots.intersection(slots)):
-                self._report_once(f"slot {slot}: closed, still owned by {member.title}")
+            if closed := member.slots.intersection(slots):
+                self._report_once(f"slots {show_ranges(closed)}: closed, still owned by {member.title}")
 
     def _require_unchanged(self) -> None:
         for member in self._cluster.members:
@@ -258,26 +258,24 @@ class _Repair:
         self._require_no_hand_over(set(slots))
         self._require_abandoned(set(slots))
         holders = _holders(cluster, slots)
+        # No migration has put keys of a restored slot on other nodes, so they need not be counted again.
+        self._watched.difference_update(*map(lost_shards.restoring, cluster.primaries))
         self._watched.update(slot for slot in slots if len(holders[slot]) > 1)
         for owner, taken in _choose_owners(cluster, holders):
             self._report_once(f"slots {show_ranges(taken)}: uncovered, assigning them to {owner.title}")
-            # The owner saves each slot. A whole shard's slots in one pipeline would stall its clients, and
-            # could outlast our timeout on every retry.
-            for start in range(0, len(taken), SLOTS_AT_ONCE):
-                self._assign(taken[start : start + SLOTS_AT_ONCE], owner, holders, is_first=not start)
+            self._assign(taken, owner, holders)
 
-    def _assign(self, slots: list[int], owner: Member, holders: Holders, *, is_first: bool) -> None:
-        cluster = self._cluster
-        requests: list[tuple[str | int, ...]] = []
-        for slot in slots:
-            requests.append(("CLUSTER", "SETSLOT", slot, "NODE", owner.id))
-            if len(holders[slot]) > 1:
-                set_slots(cluster.client(holders[slot][0]), [slot], "IMPORTING", owner.id)
-                requests.append(("CLUSTER", "SETSLOT", slot, "MIGRATING", holders[slot][0].id))
-        if is_first:
-            # The new epoch makes this claim and the later ones win over older ones that are still gossiped.
-            requests.append(("CLUSTER", "BUMPEPOCH"))
-        cluster.client(owner).call_all(requests)
+    def _assign(self, slots: list[int], owner: Member, holders: Holders) -> None:
+        cluster, client = self._cluster, self._cluster.client(owner)
+        # The new epoch makes the claim win over older ones. It comes first, or an interruption could leave
+        # the slots with a claim that loses to a returning node's.
+        client.call("CLUSTER", "BUMPEPOCH")
+        shared = [slot for slot in slots if len(holders[slot]) > 1]
+        for target in cluster.primaries:
+            moving = [slot for slot in shared if holders[slot][0].id == target.id]
+            set_slots(cluster.client(target), moving, "IMPORTING", owner.id)
+            set_slots(client, moving, "NODE", owner.id, then=("MIGRATING", target.id))
+        set_slots(client, [slot for slot in slots if len(holders[slot]) < 2], "NODE", owner.id)
         self.assigned.update(slots)
         for member in cluster.primaries:
             if member.id != owner.id:

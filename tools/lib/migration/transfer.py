@@ -11,8 +11,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from contextlib import suppress
 
+from starling.protocol.gossip.slotset import ranges_text
 from starling.tools.lib.client.connection import Arg, Client, ServerError, checked, info
-from starling.tools.lib.client.refusals import Refusal
+from starling.tools.lib.client.refusals import Refusal, ignoring
 from starling.tools.lib.client.waiting import clock_s
 from starling.tools.lib.console.progress import MoveProgress
 from starling.tools.lib.errors import AdminError
@@ -22,6 +23,7 @@ from starling.tools.lib.nodes.keyspace import count_in_slots, databases, in_data
 from starling.tools.lib.nodes.retry import UnstableClusterError, require_serving
 from starling.tools.lib.nodes.saving import await_save
 from starling.tools.lib.nodes.slot_usage import Volume
+from starling.tools.lib.nodes.slots import ranges
 from starling.tools.lib.nodes.topology import Cluster, Member, view
 
 BATCH_KEYS = 100
@@ -32,12 +34,24 @@ TIMEOUT_MS = 60_000
 REPLY_TIMEOUT_S = TIMEOUT_MS / 1000 + 5
 
 
-def set_slots(client: Client, slots: Sequence[int], *arguments: str) -> None:
-    """Sends CLUSTER SETSLOT for each slot. Raises ServerError or UnreachableError."""
+def set_slots(client: Client, slots: Sequence[int], *arguments: str, then: Sequence[str] = ()) -> None:
+    """Runs CLUSTER SETSLOT for these slots. Raises ServerError or UnreachableError.
+
+    `then` has the arguments of a second SETSLOT, which follows without a round trip.
+    """
+
+    def send(names: Sequence[int | str]) -> None:
+        actions = [arguments, then] if then else [arguments]
+        client.call_all([("CLUSTER", "SETSLOT", name, *action) for name in names for action in actions])
+
+    if len(slots) > SLOTS_AT_ONCE:
+        # A node saves, replicates and announces a list of slots once. Redis and release 2.0 refuse a list.
+        with ignoring(Refusal.INVALID_SLOT):
+            send([ranges_text(ranges(slots), ",", is_short=True)])
+            return
     # The node saves each change, so one pipeline for thousands of slots could outlast our timeout.
     for start in range(0, len(slots), SLOTS_AT_ONCE_MAX):
-        batch = slots[start : start + SLOTS_AT_ONCE_MAX]
-        client.call_all([("CLUSTER", "SETSLOT", slot, *arguments) for slot in batch])
+        send(slots[start : start + SLOTS_AT_ONCE_MAX])
 
 
 def migrate_command(cluster: Cluster, database: int, source: Member, target: Member) -> list[Arg]:

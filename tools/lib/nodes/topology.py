@@ -6,6 +6,7 @@ import re
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
+from functools import lru_cache
 
 from starling.tools.lib.client.connection import (
     NO_AUTH,
@@ -144,7 +145,8 @@ def _parse_line(columns: list[str], queried: Address) -> Member:
     endpoint, _, _ = columns[1].partition(",")
     endpoint, _, bus_port = endpoint.partition("@")
     host, _, port = endpoint.rpartition(":")
-    member = Member(
+    slots, migrating, importing = _parse_slots(" ".join(columns[8:]))
+    return Member(
         id=columns[0],
         # For the queried node, use the address that is known to work. Its own line may have no IP address.
         address=queried if "myself" in flags else (host, int(port)),
@@ -152,15 +154,25 @@ def _parse_line(columns: list[str], queried: Address) -> Member:
         flags=flags,
         primary_id=None if columns[3] == "-" else columns[3],
         epoch=int(columns[6]),
-        slots=from_ranges(parse_range(each) for each in columns[8:] if each[0] != "["),
+        slots=slots,
+        migrating={**migrating},
+        importing={**importing},
         owes_pong=columns[4] != "0",
         listed=(host, int(port)),
     )
-    for mark in (each.strip("[]") for each in columns[8:] if each[0] == "["):
+
+
+@lru_cache(maxsize=32)
+def _parse_slots(text: str) -> tuple[frozenset[int], Mapping[int, str], Mapping[int, str]]:
+    """Returns the owned, migrating and importing slots. Each reload would parse thousands of open slots."""
+    columns = text.split()
+    migrating: dict[int, str] = {}
+    importing: dict[int, str] = {}
+    for mark in (each.strip("[]") for each in columns if each[0] == "["):
         is_leaving = "->-" in mark
         slot, _, other = mark.partition("->-" if is_leaving else "-<-")
-        (member.migrating if is_leaving else member.importing)[int(slot)] = other
-    return member
+        (migrating if is_leaving else importing)[int(slot)] = other
+    return from_ranges(parse_range(each) for each in columns if each[0] != "["), migrating, importing
 
 
 def known_ids(members: Iterable[Member]) -> set[str]:

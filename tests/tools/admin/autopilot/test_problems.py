@@ -109,7 +109,7 @@ def test_a_lost_shard(starling, count_setslots):
     shard.replica.crash()
     (command,) = solve(starling, shard, "no-successor", f"{at(shard.replica)} is down")
     assert command.endswith("--with-unreachable-primaries")
-    assert max(sizes) <= 32, "a long pipeline stalls the new owner"
+    assert sum(sizes) <= 4, "each primary gets one request for each new owner"
 
 
 @pytest.mark.parametrize(("shards", "dead"), [(1, 1), (2, 1), (3, 2), (3, 3)])

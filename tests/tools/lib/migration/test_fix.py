@@ -68,11 +68,11 @@ def test_an_importer_without_keys_is_closed(fake) -> None:
     assert 0 in fake.nodes[1].slots
 
 
-def test_many_open_slots_are_closed_in_short_pipelines(fake, count_setslots) -> None:
+def test_a_node_that_refuses_a_list_of_slots_gets_short_pipelines(fake, count_setslots) -> None:
     sizes = count_setslots(FakeClient)
     fake.nodes[3].importing = dict.fromkeys(range(300), fake.nodes[1].id)
     fixed(fake)
-    assert sizes == [256, 44]
+    assert sizes == [1, 256, 44]
 
 
 def test_migration_to_an_empty_target_that_rejects_writes_is_undone() -> None:
