@@ -19,6 +19,7 @@ from starling.tools.lib.bulk.reading.inputs import Inputs
 from starling.tools.lib.errors import AdminError
 from tests.support.oracle import to_argv
 from tests.support.waiting import until
+from tests.tools.backup.helpers import write_rdb
 
 pytestmark = pytest.mark.e2e
 
@@ -90,10 +91,10 @@ def downloaded(folder, stream, *commands, **settings):
     """Writes a shard's stream as a restore does, without a snapshot, and returns the shard."""
     (aof := folder / stream / "aof").mkdir(parents=True)
     (aof / "node.aof.manifest").write_text(f"file {STREAM} seq 1 type i\n")
-    (aof / BASE).touch()
+    write_rdb(aof / BASE)
     (aof / STREAM).write_bytes(b"".join(encode_command(to_argv(each)) for each in commands))
     state = NodeState(True, "", 0, settings={name.replace("_", "-"): each for name, each in settings.items()})
-    return SimpleNamespace(stream=stream, address="a:1", state=state)
+    return SimpleNamespace(stream=stream, address="a:1", state=state, read_ms=0)
 
 
 def digest(folder, *commands, **settings):

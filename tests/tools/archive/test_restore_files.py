@@ -4,11 +4,16 @@ from types import SimpleNamespace
 
 import pytest
 
+from starling.protocol.archiving import NodeState
 from starling.protocol.keyslot import key_slot
+from starling.protocol.rdb.file_records import KeyRecord
+from starling.protocol.rdb.records import HashRecord, ListRecord, SetRecord
 from starling.protocol.resp.primitives import encode_command
 from starling.tools.lib.archives import replay
 from starling.tools.lib.archives.download import BASE, STREAM
-from starling.tools.lib.bulk.reading.inputs import Inputs
+from starling.tools.lib.bulk.reading.inputs import InputFile, Inputs
+from starling.tools.lib.bulk.reading.rdb_file import RdbFile
+from starling.tools.lib.bulk.writing import values
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.nodes.slots import ALL_SLOTS
 from tests.tools.backup.helpers import write_rdb
@@ -27,7 +32,8 @@ def downloaded(folder, name, keys, commands, libraries=()):
     write_rdb(aof / BASE, *keys, libraries=libraries)
     (aof / STREAM).write_bytes(b"".join(encode_command(each.encode().split(b" ")) for each in commands))
     (aof / "node.aof.manifest").write_text(f"file {BASE} seq 1 type b\nfile {STREAM} seq 1 type i\n")
-    shard = SimpleNamespace(stream=name, address=name, state=SimpleNamespace(databases=4, settings={}))
+    state = NodeState(True, "", 0, databases=4)
+    shard = SimpleNamespace(stream=name, address=name, state=state, read_ms=0)
     return SimpleNamespace(shard=shard, slots=ALL_SLOTS, arriving={})
 
 
@@ -101,3 +107,73 @@ def test_what_has_expired_since_the_point_is_kept(tmp_path, patterns):
     found = {key.key: key for _, key in Inputs(files, None).all_keys()}
     assert found[b"session"].expire_ms == past_ms
     assert found[b"settings"].record.expiries == {b"a": past_ms}
+
+
+def varied_keys():
+    """Returns keys of each kind that the extraction skips in its own way, also of more than a megabyte."""
+    many = [b"element %d" % number for number in range(100_000)]
+    records = {
+        b"string": b"1",
+        b"long": bytes(range(256)) * 8000,
+        b"list": ListRecord(many[:3]),
+        b"queue": ListRecord(many),
+        b"set": SetRecord(many[:3]),
+        b"crowd": SetRecord(many),
+        b"hash": HashRecord({b"a": b"1"}),
+    }
+    return [
+        (database, prefix + name, record)
+        for database, prefix in ((0, b"other "), (0, b""), (2, b""))
+        for name, record in records.items()
+    ]
+
+
+def plain(files):
+    """Returns the keys in a form that depends neither on their order nor on their encodings."""
+    found = []
+    for _, key in Inputs(files, None).all_keys():
+        record = key.record if type(key) is KeyRecord else key.record()
+        items = [*values.elements(record)]
+        found.append(
+            (key.database, key.key, key.expire_ms, sorted(items) if type(record) is SetRecord else items)
+        )
+    return sorted(found)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("commands", "loaded"),
+    [
+        (["INCR string", "APPEND long !", "RENAME hash new", "DEL list missing", "PERSIST queue"], 10),
+        (["SELECT 2", "SUNIONSTORE set set crowd", "COPY string copy DB 0", "MOVE queue 1"], 8),
+        (["MULTI", "LMOVE queue list LEFT RIGHT", "EXEC", "MULTI", "DEL string"], 4),
+        (["SORT list BY nosort GET hash->a* STORE set"], None),
+        (["INCR string", "SWAPDB 0 2", "INCR string"], None),
+        (["FLUSHDB", "INCR string"], None),
+    ],
+)
+def test_the_node_loads_only_the_keys_that_the_writes_use(tmp_path, monkeypatch, commands, loaded):
+    keys, sizes, replayed = varied_keys(), [], replay.replayed
+
+    def counting(folder, shard):
+        sizes.append(len(plain([InputFile(RdbFile(folder / shard.stream / "aof" / BASE))])))
+        return replayed(folder, shard)
+
+    monkeypatch.setattr(replay, "replayed", counting)
+    found = plain(replay.restore_files([downloaded(tmp_path, "a", keys, commands)], tmp_path))
+    assert sizes == [loaded or len(keys)]
+    monkeypatch.setattr(replay, "used_keys", lambda *_: None)
+    assert found == plain(replay.restore_files([downloaded(tmp_path, "b", keys, commands)], tmp_path))
+
+
+@pytest.mark.slow
+def test_libraries_follow_the_writes_and_damage_is_found_in_the_other_keys(tmp_path):
+    keys, commands = [(0, b"k", b"right"), (0, b"n", b"1")], ["FUNCTION DELETE lib", "INCR n"]
+    share = downloaded(tmp_path, "a", keys, commands, [library(1).decode()])
+    base = tmp_path / "a" / "aof" / BASE
+    base.write_bytes(base.read_bytes().replace(b"right", b"wrong"))
+    (file,) = replay.restore_files([share], tmp_path)
+    inputs = Inputs([file], None)
+    assert len([*inputs.keys(inputs.files[0], pytest.fail)]) == 2
+    with pytest.raises(AdminError, match="wrong RDB checksum"):
+        file.check()

@@ -18,6 +18,7 @@ from starling.tools.lib.archives.temporary_node import replayed
 from starling.tools.lib.bulk.reading.inputs import InputFile
 from starling.tools.lib.bulk.reading.rdb_file import RdbFile
 from starling.tools.lib.bulk.writing.functions import library_name
+lazy from starling.tools.lib.archives.used_keys import Patched, extract, used_keys
 
 _NO_WRITE = re.compile(
     rb"\*1\r\n\$4\r\nPING\r\n|\*2\r\n\$6\r\nSELECT\r\n\$\d+\r\n\d+\r\n"
@@ -30,7 +31,7 @@ _MOVED_KEYS_MAX = 10_000
 
 
 def restore_files(shares: Sequence[Share], folder: Path, patterns: Sequence[bytes] = ()) -> list[InputFile]:
-    """Takes what download() has written. It needs the memory of one shard at a time.
+    """Takes what download() has written. It needs at most the memory of one shard at a time.
 
     The files have the keys and hash fields that have expired since the point. With `patterns`, they may lack
     the keys that match none of them.
@@ -39,9 +40,7 @@ def restore_files(shares: Sequence[Share], folder: Path, patterns: Sequence[byte
     names: set[str] = set()
     for share in shares:
         stream = share.shard.stream
-        is_snapshot = not _has_writes(folder / stream / "aof" / STREAM)
-        path = folder / stream / "aof" / BASE if is_snapshot else _replay(share.shard, folder, patterns)
-        rdb = RdbFile(path.rename(folder / f"{stream}.rdb"))
+        rdb = _file_of(share.shard, folder, patterns)
         # A library that is being replaced can differ between shards, so the first one's counts.
         libraries = _libraries(rdb)
         files[stream] = InputFile(
@@ -55,8 +54,17 @@ def restore_files(shares: Sequence[Share], folder: Path, patterns: Sequence[byte
     return [*files.values()]
 
 
-def _has_writes(stream: Path) -> bool:
-    return stream.stat().st_size > _IDLE_STREAM_BYTES_MAX or bool(_NO_WRITE.sub(b"", stream.read_bytes()))
+def _file_of(shard: ShardPoint, folder: Path, patterns: Sequence[bytes]) -> RdbFile:
+    base, stream = (folder / shard.stream / "aof" / name for name in (BASE, STREAM))
+    path, stream_bytes = folder / f"{shard.stream}.rdb", stream.stat().st_size
+    if stream_bytes <= _IDLE_STREAM_BYTES_MAX and not _NO_WRITE.sub(b"", stream.read_bytes()):
+        return RdbFile(base.rename(path))
+    # Parsing a longer stream here takes more time than the node needs for the other keys.
+    is_short = stream_bytes <= max(base.stat().st_size // 2, _IDLE_STREAM_BYTES_MAX)
+    if not is_short or (names := used_keys(shard, stream)) is None:
+        return RdbFile(_replay(shard, folder, patterns).rename(path))
+    extract(base.rename(path), names, base)
+    return Patched(path, RdbFile(_replay(shard, folder, patterns)), names)
 
 
 def _replay(shard: ShardPoint, folder: Path, patterns: Sequence[bytes]) -> Path:
