@@ -10,7 +10,7 @@ from typing import NamedTuple
 from starling.protocol.archiving import UNDO
 from starling.tools.lib.archiver.clock import TOLERANCE_MS
 from starling.tools.lib.archives.points import Point, ShardPoint
-from starling.tools.lib.archives.writes import OF_ALL_KEYS, UNKNOWN_DATABASE, Command, Writes
+from starling.tools.lib.archives.writes import OF_ALL_KEYS, UNKNOWN_DATABASE, Command, Writes, only_key
 from starling.tools.lib.bulk.writing.large_values import is_temporary
 from starling.tools.lib.console.quoting import quoted
 from starling.tools.undo import dependence
@@ -65,6 +65,9 @@ class Replay:
         self._time_ms, self._id_prefix = batch.time_ms, batch.id_prefix * is_archived
         self._keys.set_time(batch.time_ms)
         for self._number, write in enumerate(batch.writes, batch.first):
+            argv = write[0][2]
+            if len(write) == 1 and (at := only_key(argv[0])) and not self._survey.is_needed(argv[at]):
+                continue  # Most writes take this way.
             if write[0][0] == UNKNOWN_DATABASE:
                 known = self._start.databases.get(batch.shard.stream, 0)
                 write[:] = [(known if index == UNKNOWN_DATABASE else index, *rest) for index, *rest in write]  # type: ignore[misc]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import shutil
 import tempfile
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import closing
 from functools import partial
 from itertools import chain
@@ -72,27 +72,39 @@ class Start:
             store.add((each.database, each.key, each.slot, arriving.read(each.actual)) for each in rows)
 
     def _replay(self, shard: ShardPoint, slots: frozenset[int], keys: Workspace) -> None:
-        links: Groups[bytes] = Groups()
-        for _, _, argv in chain.from_iterable(self._writes(shard)):
-            if not only_key(argv[0]) and len(links) <= KEYS_MAX:
-                links.join(linked_keys(argv))
-        linked, is_named = links.around(filter(self._survey.is_needed, links)), self._survey.is_needed
-        takes_all = len(links) > KEYS_MAX
-
-        def is_needed(key: bytes) -> bool:
-            return (is_named(key) or key in linked or takes_all) and key_slot(key) in slots
-
+        is_needed, loaded, run = self._needed(shard, slots), keys.loaded, keys.actual.run
         keys.set_time(self.point.time_ms)
         keys.store.add(self._snapshot_keys(shard, is_needed))
-        for write in self._writes(shard):
-            if self.indexes is not None:
-                self.indexes.apply(write, 0, is_bad=False)
-            for database, name, whole in write:
+        for commands in self._commands(shard):
+            for command in commands:
+                database, name, argv = command
+                if at := only_key(name):
+                    # Most commands take this way, so it does no more than it must.
+                    if (database, argv[at]) in loaded and name != b"MOVE":
+                        run(database, argv)
+                    elif is_needed(argv[at]):
+                        _apply(keys, is_needed, database, argv)
+                    continue
+                if self.indexes is not None:
+                    self.indexes.apply([command], 0, is_bad=False)
                 if name in OF_ALL_KEYS:
-                    _apply_to_all(keys, shard, slots, database, whole)
-                elif not (at := only_key(name)) or is_needed(whole[at]):
-                    _apply(keys, is_needed, database, whole)
+                    _apply_to_all(keys, shard, slots, database, argv)
+                else:
+                    _apply(keys, is_needed, database, argv)
+            keys.make_room(CHUNK_BYTES)
         keys.clear()
+
+    def _needed(self, shard: ShardPoint, slots: frozenset[int]) -> Callable[[bytes], bool]:
+        """The keys from which the needed ones were computed are needed too."""
+        survey = self._survey
+        links: Groups[bytes] = Groups()
+        for _, _, argv in () if survey.needs_all else chain.from_iterable(self._commands(shard)):
+            if not only_key(argv[0]) and len(links) <= KEYS_MAX:
+                links.join(linked_keys(argv))
+        if survey.needs_all or len(links) > KEYS_MAX:
+            return lambda key: key_slot(key) in slots
+        linked = links.around(filter(survey.is_needed, links))
+        return lambda key: (survey.is_needed(key) or key in linked) and key_slot(key) in slots
 
     def _snapshot_keys(
         self, shard: ShardPoint, is_needed: Callable[[bytes], bool]
@@ -106,11 +118,12 @@ class Start:
                 self._stage.keys += 1
                 yield part.database, part.key, key_slot(part.key), from_record(record, part.expire_ms)
 
-    def _writes(self, shard: ShardPoint) -> Iterator[list[Command]]:
+    def _commands(self, shard: ShardPoint) -> Iterator[Iterable[Command]]:
+        """Yields those of each chunk."""
         parser, offset = StreamParser(shard, with_moves=True), shard.state.offset
         with (self._folder / shard.stream / "aof" / STREAM).open("rb") as file:
             while data := file.read(CHUNK_BYTES):
-                yield from parser.parse(Chunk(self.point.time_ms, shard, offset, data)).writes
+                yield chain.from_iterable(parser.parse(Chunk(self.point.time_ms, shard, offset, data)).writes)
                 offset += len(data)
         self.databases[shard.stream] = parser.database
 
@@ -121,7 +134,6 @@ def _apply(keys: Workspace, is_needed: Callable[[bytes], bool], database: int, w
             for index, key, _ in used:
                 keys.open(index, key)
             keys.actual.run(database, argv)
-            keys.make_room(sum(map(len, argv)))
 
 
 def _apply_to_all(

@@ -59,6 +59,10 @@ class Survey:
         self.linked = self._links.around(filter(self.is_needed, self._links))
         self._keys |= self.linked
 
+    @property
+    def needs_all(self) -> bool:
+        return self._has_too_many or (self._has_flush and not self._naming.commands.patterns)
+
     def is_needed(self, key: bytes) -> bool:
         return (
             key in self._keys

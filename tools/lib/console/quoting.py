@@ -13,6 +13,7 @@ from secrets import token_hex
 
 _ARGUMENT, _LINE = (f"<{token_hex(8)}>" for _ in range(2))
 _BY_NAME = re.compile(r"\\\\|\\x0[78]")
+_IS_PLAIN = re.compile(rb"[ !#-\[\]-~]*").fullmatch
 _NAMES = {r"\x07": r"\a", r"\x08": r"\b"}
 
 
@@ -28,7 +29,7 @@ def _escaped(data: bytes) -> str:
 
 
 def quoted(value: bytes) -> str:
-    return f'"{_escaped(value)}"'
+    return f'"{value.decode() if _IS_PLAIN(value) else _escaped(value)}"'
 
 
 def quoted_commands(commands: Iterable[Iterable[bytes]]) -> list[str]:
