@@ -48,16 +48,23 @@ def point_files(
         check_members([*point.members, *(each.state.node_id for each in point.shards)])
         return point
 
+    files: list[InputFile] = []
+
+    def shares_of(point: Point) -> list[Share]:
+        return [_within(each, slots) for each in choose_shares(point.shards) if each.slots & slots]
+
+    def replay(point: Point) -> None:
+        files[:] = restore_files(shares_of(point), Path(folder.name), patterns)
+
     with temporary_space("the restore point"):
         folder = tempfile.TemporaryDirectory(prefix="starling-")
     with folder:
-        point = download_chosen(catalog, choose, Path(folder.name), slots)
-        shares = [_within(each, slots) for each in choose_shares(point.shards) if each.slots & slots]
+        point = download_chosen(catalog, choose, Path(folder.name), slots, replay)
         say(f"The restore point is {show_time(point.time_ms)}.")
         if time_ms is None:
             _warn_of_later_points(catalog, point)
             _warn_of_drop(point)
-        for each in shares:
+        for each in shares_of(point):
             if each.shard.is_stale:
                 say(
                     f"warning: the slots {show_slots(each.slots)} may lack writes, because their primary "
@@ -68,7 +75,6 @@ def point_files(
                 say(f"warning: this point may lack a whole shard: {loss.describe('HOST:PORT', location)}")
         wants_shared = point.shared and with_settings
         shared = shared_state.decode(catalog.objects.shared(point.shared)) if wants_shared else {}
-        files = restore_files(shares, Path(folder.name), patterns)
         yield [replace(each, point_ms=point.time_ms) for each in files], shared
 
 

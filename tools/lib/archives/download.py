@@ -2,16 +2,19 @@
 
 from __future__ import annotations
 
+import os
 import shutil
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import ExitStack
+from functools import partial
 from pathlib import Path
 from typing import BinaryIO
 
 from starling.protocol.rdb.file_records import AuxField
 from starling.protocol.resp.primitives import encode_command
 from starling.tools.lib.archives.catalog import Catalog
-from starling.tools.lib.archives.objects import BadObjectError, damage_of
+from starling.tools.lib.archives.objects import BadObjectError, checked, damage_of
 from starling.tools.lib.archives.points import Point, ShardPoint, Snapshot, choose_shares
 from starling.tools.lib.archives.segments import Piece
 from starling.tools.lib.bulk.reading.rdb_file import RdbFile
@@ -20,37 +23,86 @@ from starling.tools.lib.console.stages import Stage
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.files.temporary import temporary_space
 from starling.tools.lib.nodes.slots import ALL_SLOTS
+from starling.tools.lib.storage.locations import CHUNK_BYTES
 
 BASE, STREAM = "base.rdb", "stream.aof"
 MANIFEST = f"file {BASE} seq 1 type b\nfile {STREAM} seq 1 type i\n"
 
 
 def download_chosen(
-    catalog: Catalog, choose: Callable[[], Point], folder: Path, slots: frozenset[int] = ALL_SLOTS
+    catalog: Catalog,
+    choose: Callable[[], Point],
+    folder: Path,
+    slots: frozenset[int] = ALL_SLOTS,
+    meanwhile: Callable[[Point], None] = lambda _: None,
 ) -> Point:
     """Downloads the shards that have some of the slots, and returns their point.
 
-    After damage, it chooses again.
+    After damage, it chooses again. See download() for `meanwhile`.
     """
     while True:
         point = choose()
         try:
             shards = [each.shard for each in choose_shares(point.shards) if each.slots & slots]
-            download(catalog, shards, point, folder)
+            download(catalog, shards, point, folder, meanwhile)
             return point
         except BadObjectError as error:
             catalog.note(error)
             if choose() == point:
                 raise
         for each in folder.iterdir():
-            shutil.rmtree(each)
+            if each.is_dir():
+                shutil.rmtree(each)
+            else:
+                each.unlink()
 
 
-def download(catalog: Catalog, shards: Sequence[ShardPoint], point: Point, folder: Path) -> None:
+def download(
+    catalog: Catalog,
+    shards: Sequence[ShardPoint],
+    point: Point,
+    folder: Path,
+    meanwhile: Callable[[Point], None] = lambda _: None,
+) -> None:
     """Writes each shard's AOF, up to its offset, into a folder named after its stream.
 
     It fetches everything first, so that retention has little time to delete what a slow restore needs.
+    A snapshot's SHA-256 can take longer than its download. So `meanwhile` can already work on the files,
+    while threads check them. If one is damaged, BadObjectError replaces its result or its error.
     """
+    checks: list[Future[None]] = []
+    # The files are closed first, which ends the threads after an interruption.
+    with ThreadPoolExecutor(os.process_cpu_count()) as pool, ExitStack() as stack:
+
+        def check(snapshot: Snapshot, path: Path) -> None:
+            checks.append(pool.submit(_check, snapshot, stack.enter_context(path.open("rb"))))
+
+        try:
+            _fetch(catalog, shards, point, folder, check)
+            meanwhile(point)
+        except Exception:
+            _await_all(checks)
+            raise
+        _await_all(checks)
+
+
+def _check(snapshot: Snapshot, file: BinaryIO) -> None:
+    for _ in checked(snapshot.name, iter(partial(file.read, CHUNK_BYTES), b""), snapshot.sha256):
+        pass
+
+
+def _await_all(checks: Sequence[Future[None]]) -> None:
+    for each in checks:
+        each.result()
+
+
+def _fetch(
+    catalog: Catalog,
+    shards: Sequence[ShardPoint],
+    point: Point,
+    folder: Path,
+    check: Callable[[Snapshot, Path], None],
+) -> None:
     snapshots = {each.stream: each.snapshot for each in shards if each.snapshot is not None}
     first = min(each.first for each in snapshots.values())
     sizes = [each.size for each in catalog.extents if each.last >= first and each.first <= point.number]
@@ -62,9 +114,10 @@ def download(catalog: Catalog, shards: Sequence[ShardPoint], point: Point, folde
         for name, snapshot in snapshots.items():
             (aof := folder / name / "aof").mkdir(parents=True)
             with (aof / BASE).open("wb") as base:
-                for chunk in catalog.objects.snapshot_chunks(snapshot):
+                for chunk in catalog.objects.chunks(snapshot.name):
                     with temporary_space("the archive's snapshots"):
                         stage.bytes += base.write(chunk)
+            check(snapshot, aof / BASE)
             (aof / "node.aof.manifest").write_text(MANIFEST)
             files[name] = file = stack.enter_context((aof / STREAM).open("wb"))
             file.write(encode_command([b"SELECT", _stream_database(aof / BASE)]))

@@ -210,21 +210,26 @@ class Objects:
         return b"".join(self.checked_chunks(name, names.suffix_of(name)))
 
     def checked_chunks(self, name: str, checksum: str) -> Iterator[bytes]:
-        digest = sha256()
-        for chunk in self._chunks(name):
-            digest.update(chunk)
-            yield chunk
-        if digest.hexdigest() != checksum:
-            raise BadObjectError(name, "its checksum is wrong")
+        return checked(name, self.chunks(name), checksum)
 
     def _read(self, name: str, limit: int | None = None) -> bytes:
-        return b"".join(self._chunks(name, limit))
+        return b"".join(self.chunks(name, limit))
 
-    def _chunks(self, name: str, limit: int | None = None) -> Iterator[bytes]:
+    def chunks(self, name: str, limit: int | None = None) -> Iterator[bytes]:
         try:
             yield from self.location.read(name, limit)
         except FileNotFoundError:
             raise BadObjectError(name) from None
+
+
+def checked(name: str, chunks: Iterator[bytes], checksum: str) -> Iterator[bytes]:
+    """Yields the chunks of an object, and then raises BadObjectError unless they have this SHA-256."""
+    digest = sha256()
+    for chunk in chunks:
+        digest.update(chunk)
+        yield chunk
+    if digest.hexdigest() != checksum:
+        raise BadObjectError(name, "its checksum is wrong")
 
 
 @contextmanager
