@@ -19,6 +19,7 @@ from starling.tools.bench.harness.results import Plan, Reading, Rows, run_rounds
 from starling.tools.bench.harness.servers import (
     LOAD_CORE,
     STARLING,
+    Program,
     RunningServer,
     cpu_s,
     running,
@@ -31,12 +32,14 @@ from starling.tools.lib.client.waiting import wait_until
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.local.cluster import HOST
 from starling.tools.lib.storage.locations import Folder
+from starling.tools.testing.cluster import Cluster
 
 _CLI = (STARLING.command[0], "-P", *STARLING.command[1:-1])
 _SETS = Load("", ["SET", "key:__rand_int__", secrets.token_hex(50)], 0, pipeline=16)
 _TIMEOUT_S = 600
 _POLL_S = 0.1
 _DELETED_KEYS = 5000
+_LOST_KEYS = 1000
 
 
 class _Cost(NamedTuple):
@@ -55,13 +58,14 @@ def run_archive(plan: Plan) -> Rows:
             fill(server.client, (("SET", f"data:{number}", secrets.token_hex(500)) for number in range(keys)))
             once = Plan(plan.programs, 1, plan.seconds, keys)
             yield from run_rounds(once, [server], lambda each: _read_sizes(each, plan.keys))
+    yield from run_rounds(plan, [STARLING], _read_lost_shard)
 
 
 @contextmanager
-def _archiving(server: RunningServer) -> Iterator[tuple[psutil.Process, Path]]:
+def _archiving(port: int) -> Iterator[tuple[psutil.Process, Path]]:
     """Yields an archiver and its folder, once that has a restore point."""
     with server_folder() as folder:
-        command = [*_CLI, "archive", "run", f"{HOST}:{server.port}", "archive"]
+        command = [*_CLI, "archive", "run", f"{HOST}:{port}", "archive"]
         with pinned_to(LOAD_CORE):
             process = subprocess.Popen(command, cwd=folder, stdout=subprocess.DEVNULL)
         with process:
@@ -118,7 +122,7 @@ def _read_costs(server: RunningServer, writes: int) -> list[Reading]:
     with ExitStack() as stack:
         start_replica(server, stack)
         replicated_s = _write(server, writes)
-    with _archiving(server) as (archiver, folder):
+    with _archiving(server.port) as (archiver, folder):
         before_s = sum(archiver.cpu_times()[:2])
         archived_s, lag_s, _ = _watch(server, writes, archiver, folder)
         own_s = sum(archiver.cpu_times()[:2]) - before_s
@@ -197,7 +201,7 @@ def _read_sizes(server: RunningServer, writes: int) -> list[Reading]:
     keys, load_s = server.client.call("DBSIZE"), _time_load(server)
     data = f"{keys:,} values of 1 kB"
     readings = [Reading(f"A node loads {data}", load_s * 1000, " ms")]
-    with _archiving(server) as (archiver, folder):
+    with _archiving(server.port) as (archiver, folder):
         costs = {f"Restore of {data}": _restore(folder, keys)}
         server.client.call("APPEND", "data:0", "0")
         _await_point(folder, server)
@@ -210,3 +214,26 @@ def _read_sizes(server: RunningServer, writes: int) -> list[Reading]:
         readings.append(Reading(f"{title}, against the load", cost.time_s / load_s, " times"))
         readings.append(Reading(f"{title}, memory", cost.memory_bytes / 1e6, " MB"))
     return [*readings, Reading(f"The archiver's memory with {data}", memory / 1e6, " MB")]
+
+
+def _read_lost_shard(_program: Program) -> list[Reading]:
+    """Restores a cluster of three shards with replicas and default durability, and then one lost shard."""
+    with Cluster(replicas=1, write_acks="auto", appendonly="yes", appendfsync="always") as cluster:
+        entry, lost, _ = primaries = cluster.primaries()
+        cluster.client().mset_nonatomic({f"data:{number}": number for number in range(3 * _LOST_KEYS)})
+        with _archiving(entry.port) as (archiver, folder):
+            archiver.kill()
+            for each in primaries:
+                each.admin.call("FLUSHALL")
+            restore = "restore", f"{HOST}:{entry.port}", ".", "--yes"
+            whole_s = _run(folder, *restore).time_s
+            for each in cluster.shard_of(lost):
+                each.kill()
+            time.sleep(3 * cluster.options.node_timeout_ms / 1000)
+            lost_s = _run(folder, *restore, "--lost-shards").time_s
+    title = f"Restore of a lost shard with about {_LOST_KEYS:,} keys"
+    return [
+        Reading(title, lost_s * 1000, " ms"),
+        Reading("Restore of three such shards", whole_s * 1000, " ms"),
+        Reading(f"{title}, against all three", lost_s / whole_s, " times"),
+    ]

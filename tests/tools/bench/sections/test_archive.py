@@ -19,8 +19,8 @@ from tests.tools.bench.conftest import needs_redis_benchmark
 def test_it_measures_costs_lag_memory_and_restores(plan: Plan) -> None:
     rows = list(run_archive(replace(plan, rounds=1, keys=10_000)))
     log, archiver = [*3 * ["/s"], " MB"], [*3 * ["/s"], " ms"]
-    size = [" ms", *3 * [" ms", " times", " MB"], " MB"]
-    assert [row.unit for row in rows] == [*log, *archiver, *size, *size]
+    size = [" ms", *4 * [" ms", " times", " MB"], " MB"]
+    assert [row.unit for row in rows] == [*log, *archiver, *size, *size, " ms", " ms", " times"]
     assert all(row.value(STARLING.name) for row in rows)
 
 
