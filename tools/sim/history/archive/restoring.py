@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import io
+import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import cache
@@ -14,6 +15,7 @@ from starling.cluster.store.json.document import Document
 from starling.protocol.aof import AofReader
 from starling.protocol.keyslot import key_slot
 from starling.protocol.position import Position
+from starling.protocol.resp.primitives import encode_command
 from starling.protocol.slot_records import DatabaseKey
 from starling.tools.lib.archives.catalog import Catalog
 from starling.tools.lib.archives.download import BASE, MANIFEST, STREAM, write_streams
@@ -29,6 +31,7 @@ Values = dict[DatabaseKey, str]
 """A list has its elements joined by spaces, as in a history."""
 
 _JSON_GET = "redis.call('SELECT', ARGV[1]) return redis.call('JSON.GET', KEYS[1])"
+_STREAM_DATABASE = re.compile(rb"repl-stream-db\xc0([^\xff])")
 _OPTIONS = {
     "cluster_enabled": "no",
     "appendonly": "yes",
@@ -120,6 +123,9 @@ class _TemporaryNode:
         node, self._reader = self._host.node, AofReader(0)
         assert node.is_loaded
         self._replay = AofReplay(node.server, node.engine, STREAM, self._reader, Position())
+        # After a replica's snapshot, the stream goes on without a SELECT.
+        found = _STREAM_DATABASE.search(base)
+        self._reader.feed(encode_command([b"SELECT", b"%d" % found[1][0] if found else b"0"]))
 
     def advance(self, stream: bytes) -> None:
         """A torn command or transaction waits for its rest, and so has no effect."""
