@@ -114,10 +114,14 @@ class Archive:
         """Only the slots of a stale shard may be older than the point, and only moving ones may be split."""
         shares, catalog, found = choose_shares(point.shards), self.catalog(), []
         data = self.restored(point, shares) if data is None else data
-        starts = [(each.slots, _start_ms(catalog, each.shard.read_ms)) for each in shares]
+        starts = [
+            (each.slots, _start_ms(catalog, each.shard.read_ms) if each.shard.is_stale else point.time_ms - 1)
+            for each in shares
+        ]
+        end_ms = max(point.time_ms, *(each.read_ms for each in point.shards)) + 1
         for key in {*data, *self.history.writes}:
             start_ms = min(start for slots, start in starts if key_slot(key[1]) in slots)
-            if data.get(key) not in (possible := self.history.possible(key, start_ms, point.time_ms + 1)):
+            if data.get(key) not in (possible := self.history.possible(key, start_ms, end_ms)):
                 found.append(f"point {point.serial}: {key} is {data.get(key)}, and none of {possible[:4]}")
         moving = {slot for each in shares for slot in each.arriving}
         split = [name for name in self.history.split_transactions(data) if key_slot(name) not in moving]
@@ -130,7 +134,7 @@ def _all_points(catalog: Catalog) -> list[Point]:
 
 
 def _start_ms(catalog: Catalog, read_ms: int) -> int:
-    """A reading begins after the point before it has got its time."""
+    """A reading begins after the time of the last point before its end."""
     times = (each.time_ms for each in _all_points(catalog) if each.time_ms < read_ms)
     return max(times, default=0)
 

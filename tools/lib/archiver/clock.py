@@ -22,6 +22,8 @@ class Clock:
 
     def __init__(self, now: Now, last: Point | None) -> None:
         self._now = now
+        self.point_ms = now.monotonic_ms
+        """When the nodes were asked for the next point, on the monotonic clock."""
         self._offset_ms: int | None = None
         self._doubted_ms: int | None = None
         self._last_ms = last.time_ms if last else 0
@@ -64,11 +66,14 @@ class Clock:
             # The nodes' clocks decide when keys expire.
             self._offset_ms, self._doubted_ms = median_high(node_offsets_ms or [own]), None
 
-    def next_time_ms(self) -> int:
-        """Returns the time for a point. It goes back only after the clocks have been set back."""
-        time_ms = self.time_ms
+    def next_time_ms(self, *, is_partial: bool = False) -> int:
+        """Returns the time for a point. It goes back only after the clocks have been set back.
+
+        A partial point only stores the streams on their way to the next one, whose time it must leave free.
+        """
+        time_ms = self.time_ms - (self._now.monotonic_ms - self.point_ms) - is_partial
         if 0 <= self._last_ms - time_ms <= 2 * TOLERANCE_MS:
-            time_ms = self._last_ms + 1
+            time_ms = self._last_ms + (not is_partial)
         if self.is_sure:
             self._last_ms = time_ms
         return time_ms

@@ -42,6 +42,8 @@ _POINT_BYTES = 32 << 20
 _READINGS_MAX = 6
 _ANSWER_MS = 500
 """A node that takes longer is left out, so that a hung one does not delay the points of the others."""
+_SPREAD_MS = 50
+"""If the answers for a point take longer, the nodes are read once more."""
 _SILENCE_MS = 1000
 _CLOSE_MS = 10_000
 _DAY_MS = 86_400_000
@@ -52,6 +54,7 @@ class _Finding(NamedTuple):
     problem: str = ""
     """Why they are no restore point."""
     lacks_snapshot: bool = False
+    is_partial: bool = False
 
 
 class Recorder:
@@ -82,6 +85,7 @@ class Recorder:
         self._upkeep = Upkeep(context, self._audit)
         self._timeline = Timeline(context, self._shards, self._uploads, last, interval_ms)
         self._reading = max((each.reading for each in last.shards), default=0) if last else 0
+        self._answered_ms = 0
         self._calls: dict[Address, Future[NodeState]] = {}
         self._errors: dict[Address, str] = {}
         self._discovery: Future[View] | None = None
@@ -92,6 +96,11 @@ class Recorder:
     def last_point(self) -> Point | None:
         """It may not be stored yet."""
         return self._timeline.last
+
+    @property
+    def last_point_ms(self) -> int:
+        """The time of that point on the monotonic clock."""
+        return self._timeline.last_ms
 
     def tick(self) -> None:
         """Raises AdminError if another archiver takes over, or OSError if the spool is full."""
@@ -143,7 +152,7 @@ class Recorder:
 
     def _take_point(self, *, is_final: bool) -> _Steps[None]:
         self._drop_lost()
-        readings = yield from self._read(self._view.addresses)
+        readings = yield from self._begin_point(self._view.addresses)
         self._errors = {each: text for each, text in self._errors.items() if each in self._view.addresses}
         if self._discovery is None:
             versions = (each.state.shared_version for each in readings.values())
@@ -158,6 +167,11 @@ class Recorder:
         )
         self._timeline.members = members or self._timeline.members
         found = yield from self._find_shards(readings)
+        if not found.problem and self._answered_ms - self._clock.point_ms > _SPREAD_MS:
+            # A late answer can cover writes from after the point's time. Stalled shards would delay it again.
+            live = {each.address for each in found.shards if not each.is_stale}
+            again = [each for each in self._view.addresses if show(each) in live]
+            found = yield from self._find_shards((yield from self._begin_point(again)))
         if not (found.problem or self._clock.is_sure):
             found = _Finding(found.shards, "the clocks of the archiver and the nodes differ, or have jumped")
         stale = frozenset() if found.problem else stale_slots(choose_shares(found.shards))
@@ -172,7 +186,8 @@ class Recorder:
         points = self._timeline
         points.floor, points.damaged = max(points.floor, self._upkeep.floor), self._audit.damaged
         needs = self._snapshots.needs(self._shards.streams.values(), self._uploads.number)
-        points.add(found.shards, found.problem, stale, needs, is_due=is_due, is_final=is_final)
+        shards, problem, _, is_partial = found
+        points.add(shards, problem, stale, needs, is_due=is_due, is_final=is_final, is_partial=is_partial)
 
     def _drop_lost(self) -> None:
         lost = self._audit.lost
@@ -186,6 +201,12 @@ class Recorder:
         if self._timeline.stored_shared in lost:
             self._timeline.forget_shared()
 
+    def _begin_point(self, addresses: Iterable[Address]) -> _Steps[Readings]:
+        """The point's time is now, so each answer covers all writes that were acknowledged before it."""
+        self._clock.point_ms = self._now.monotonic_ms
+        self._shards.begin_point()
+        return (yield from self._read(addresses))
+
     def _read(self, addresses: Iterable[Address]) -> _Steps[Readings]:
         """Asks the nodes at once. A late answer is never used, since it may describe an earlier moment."""
         complete_ms, sent_ms = self._uploads.complete_ms, self._now.monotonic_ms
@@ -193,10 +214,16 @@ class Recorder:
         free = [each for each in addresses if each not in self._calls or self._calls[each].done()]
         calls = {each: self._outside.read_node(each, lag_ms) for each in free}
         self._calls |= calls
-        yield from self._wait(lambda: all(each.done() for each in calls.values()), _ANSWER_MS)
+        pending = {*calls.values()}
+        while True:
+            if done := {each for each in pending if each.done()}:
+                pending, self._answered_ms = pending - done, self._now.monotonic_ms
+            if not pending or self._now.monotonic_ms >= sent_ms + _ANSWER_MS:
+                break
+            yield
         states = {}
         for address, call in calls.items():
-            if failure := failure_of(call) if call.done() else f"{show(address)} does not answer":
+            if failure := f"{show(address)} does not answer" if call in pending else failure_of(call):
                 self._errors[address] = failure
             else:
                 states[address] = call.result()
@@ -220,8 +247,11 @@ class Recorder:
                 again = [address for address, each in live.items() if each.stream in unread]
                 if attempt == _READINGS_MAX - 1 or (attempt and not again):
                     break
-                kept = {address: each for address, each in readings.items() if again and address not in again}
-                readings = kept | (yield from self._read(again or self._view.addresses))
+                if again:
+                    kept = {address: each for address, each in live.items() if address not in again}
+                    readings = kept | (yield from self._read(again))
+                else:
+                    readings = yield from self._begin_point(self._view.addresses)
             else:
                 waiting = [each.shard.address for each in shares if each.shard.snapshot is None]
                 problem = f"the snapshot of {waiting[0]} is not stored yet" if waiting else ""
@@ -244,8 +274,8 @@ class Recorder:
                 if stream.address is None or self._now.monotonic_ms - progress_ms > _SILENCE_MS:
                     del live[address]
             if self._has_much_data():
-                found = _Finding(shards.as_stale(), "the streams are on their way to a restore point")
-                self._add(found, frozenset(), is_due=True)
+                problem = "the streams are on their way to a restore point"
+                self._add(_Finding(shards.as_stale(), problem, is_partial=True), frozenset(), is_due=True)
             yield
         return live
 

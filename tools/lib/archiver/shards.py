@@ -42,6 +42,10 @@ class Shards:
         for each in self.streams.values():
             each.stop()
 
+    def begin_point(self) -> None:
+        for each in self.streams.values():
+            each.horizon = each.received
+
     def follow(self, readings: Readings, *, connects: bool) -> Readings:
         """Returns the primaries whose streams are arriving, with their names. It may connect the others."""
         live: Readings = {}
@@ -61,6 +65,7 @@ class Shards:
             chosen[stream.last.stream] = state
             if (stream.address, stream.replication_id) == (address, state.replication_id):
                 live[address] = replace(reading, stream=stream.last.stream)
+                stream.horizon = state.offset
             elif connects and not stream.is_connecting:
                 stream.connect(address, state)
         return live

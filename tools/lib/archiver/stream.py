@@ -6,7 +6,7 @@ from dataclasses import replace
 from itertools import pairwise
 
 from starling.protocol import slot_records
-from starling.protocol.archiving import ALIASES_DIRECTIVE, NodeState
+from starling.protocol.archiving import ALIASES_DIRECTIVE, MOVED_DEL, NodeState
 from starling.tools.lib.archiver.context import Context, failure_of
 from starling.tools.lib.archiver.outside import Feed
 from starling.tools.lib.archives.points import ShardPoint, Snapshot
@@ -18,6 +18,7 @@ from starling.tools.lib.nodes.slots import ALL_SLOTS, from_ranges, ranges
 BUFFER_BYTES_MAX = 64 << 20
 """Beyond this, a stream is no longer read, and the node's output buffer limit applies."""
 _PING = b"*1\r\n$4\r\nPING\r\n"
+_DEPARTURE = b"\n%b\r" % MOVED_DEL
 _IDLE_BYTES_MAX = 4096
 
 
@@ -28,6 +29,8 @@ class Stream:
         self._context = context
         self.last, self.replication_id = last, last.stream_id
         self.received = self.stored = last.stream_end
+        self.horizon = last.stream_end
+        """What lies beyond this offset may have been written after the time of the next point."""
         self.snapshot, self.earlier = last.snapshot, last.earlier
         self.offered: Snapshot | None = None
         """A new snapshot, which no reading has reached yet."""
@@ -41,7 +44,7 @@ class Stream:
         self._arrivals: dict[int, int] = {}
         """For each millisecond of the buffer, the offset that the stream had then reached."""
         self._changes = [last.state.offset] * (last.stream_end > last.state.offset)
-        """The offsets after `last` at which slots may have begun to move."""
+        """The offsets after `last` at which a slot's state may have changed, or keys may have left."""
         self._counted: NodeState | None = None
         self._flushes = self._deletions = 0
 
@@ -107,6 +110,7 @@ class Stream:
         """After a failover, it discards whatever has writes that the successor lacks."""
         if self.received < 0:
             self.stored = start.offset
+            self._changes = [self.last.state.offset] * (start.offset > self.last.state.offset)
         elif start.id != self.replication_id:
             if self.snapshot is not None and self.snapshot.offset > state.earlier_offset:
                 self.drop_snapshots()
@@ -115,6 +119,7 @@ class Stream:
             if start.offset < self.last.state.offset:
                 self.lose(ALL_SLOTS)
                 self.last.state.offset, self.last.state.importing = start.offset, {}
+                self.last.reading = 0  # It may lack keys that had arrived by then.
             self.stored = min(self.stored, start.offset)
             self._changes = [each for each in self._changes if each < start.offset] + [start.offset]
         self._arrivals = {at_ms: min(end, start.offset) for at_ms, end in self._arrivals.items()}
@@ -122,13 +127,19 @@ class Stream:
         self.replication_id, self.received = start
 
     def _keep(self, data: bytes, arrived_ms: int) -> None:
-        text, at = self._tail + data, -1
-        while (at := text.find(slot_records.PREFIX, at + 1)) >= 0:
-            self._changes.append(self.received - len(self._tail) + at)
+        text = self._tail + data
+        self._note_changes(text, slot_records.PREFIX)
+        if self._changes or self.last.state.migrating:
+            self._note_changes(text, _DEPARTURE)
         self._tail = text[1 - len(slot_records.PREFIX) :]
         self._buffer += data
         self.received += len(data)
         self._arrivals[arrived_ms] = self.received
+
+    def _note_changes(self, text: bytes, marker: bytes) -> None:
+        at = max(len(self._tail) - len(marker), -1)
+        while (at := text.find(marker, at + 1)) >= 0:
+            self._changes.append(self.received - len(self._tail) + at)
 
     def drop_snapshots(self) -> None:
         self.snapshot = self.earlier = None
@@ -145,8 +156,12 @@ class Stream:
             self.snapshot = self.earlier = self.offered = None
         if self.offered is not None and self.offered.offset <= state.offset:
             self.snapshot, self.earlier, self.offered = self.offered, self.snapshot, None
-        self._changes = [each for each in self._changes if each >= state.offset]
-        self.last = replace(reading, snapshot=self.snapshot, earlier=self.earlier)
+        last, later = self.last, [each for each in self._changes if each >= state.offset]
+        is_quiet = later == self._changes and last.state.replication_id == state.replication_id
+        # Without an open slot, the search for departures is off.
+        since = last.last_departure if is_quiet and last.state.migrating else None
+        self._changes = later
+        self.last = replace(reading, quiet_since=since, snapshot=self.snapshot, earlier=self.earlier)
         return self.last
 
     def as_stale(self) -> ShardPoint:
@@ -154,7 +169,8 @@ class Stream:
         while the slots of that reading hold. Otherwise keys that have moved away would be in no shard.
         """
         state = self.last.state
-        end = state.offset if state.migrating or state.importing else min((self.received, *self._changes))
+        is_open = state.migrating or state.importing
+        end = state.offset if is_open else min(self.received, self.horizon, *self._changes)
         state = replace(state, replication_id=self.replication_id, offset=max(end, state.offset))
         return replace(self.last, state=state, is_stale=True, snapshot=self.snapshot, earlier=self.earlier)
 
@@ -169,7 +185,7 @@ class Stream:
     def take(self, shard: ShardPoint) -> tuple[ShardPoint, Piece]:
         """Returns the shard as a point records it, and all that has arrived since the last point."""
         sizes = [end - start for start, end in pairwise((self.stored, *self._arrivals.values()))]
-        times_ms = [end - start for start, end in pairwise((self._context.now.monotonic_ms, *self._arrivals))]
+        times_ms = [end - start for start, end in pairwise((self._context.clock.point_ms, *self._arrivals))]
         piece = Piece(shard.stream, self.stored, bytes(self._buffer), sizes, times_ms)
         self._arrivals = {}
         recorded = replace(

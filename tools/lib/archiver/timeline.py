@@ -20,6 +20,8 @@ class Timeline:
         self.members = last.members if last else []
         self.floor = last.floor if last else 0
         self.damaged = last.damaged if last else {}
+        self.last_ms = 0
+        """The time of the last point on the monotonic clock."""
         self.current_until_ms = 0
         """When the newest restore point last had all writes."""
         self._clock, self._shards, self._uploads = context.clock, shards, uploads
@@ -59,9 +61,10 @@ class Timeline:
         *,
         is_due: bool,
         is_final: bool,
+        is_partial: bool,
     ) -> None:
         """Stores a point unless the last one stands for it. Later snapshots need the segment `needs`."""
-        last, time_ms = self._last, self._clock.next_time_ms()
+        last, time_ms = self._last, self._clock.next_time_ms(is_partial=is_partial)
         traits = bool(problem), stale, self._shared, {each.snapshot for each in shards} - {None}
         follows = last is not None and 0 < time_ms - self.current_until_ms <= last.tolerance_ms
         is_new_run = traits != self._run_traits or not (problem or follows)
@@ -77,7 +80,7 @@ class Timeline:
             if is_new_run or _drop_ms(point) != _drop_ms(last):
                 point.run, self._run_traits = point.run + 1, traits
             self._uploads.add_point(point, pieces)
-            self._last = point
+            self._last, self.last_ms = point, self._clock.point_ms
         if not problem:
             self.current_until_ms = time_ms
             if not stale:

@@ -69,14 +69,14 @@ class Uploads:
         self._builder.add_point(point, pieces)
 
     def note_complete(self) -> None:
-        """Says that the last point has all writes as of now."""
-        now_ms = self._context.now.monotonic_ms
+        """Says that the last point has all writes as of the latest reading."""
+        point_ms = self._context.clock.point_ms
         if self._builder.count:
-            self._builder_complete_ms = now_ms
+            self._builder_complete_ms = point_ms
         elif self._queue:
-            self._queue[-1].complete_ms = now_ms
+            self._queue[-1].complete_ms = point_ms
         else:
-            self.complete_ms = now_ms
+            self.complete_ms = point_ms
 
     def forget_points(self) -> None:
         """Says that the points so far depend on a lost object."""

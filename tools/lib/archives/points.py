@@ -35,6 +35,8 @@ class ShardPoint:
     """When the state was read."""
     reading: int = 0
     """A shard with a higher number was read after this one had answered, even for another point."""
+    quiet_since: int | None = None
+    """An earlier reading since which no key has moved out of the shard, and no slot state has changed."""
     is_stale: bool = False
     """The shard has not answered for this point. It has its last state, and any later writes that fit it."""
     snapshot: Snapshot | None = None
@@ -46,6 +48,11 @@ class ShardPoint:
     stream_id: str = ""
     stream_end: int = 0
     """The replication id and offset up to which the stream is stored."""
+
+    @property
+    def last_departure(self) -> int:
+        """Each key that the shard has moved away had reached its target by this reading."""
+        return self.reading if self.quiet_since is None else self.quiet_since
 
     @property
     def claim(self) -> frozenset[int]:
@@ -185,7 +192,7 @@ def _add_targets(source: Share, shares: list[Share]) -> list[ShardPoint]:
             raise NotRestorableError(f"slot {slot} is moving to the node {target_id}, which has not answered")
         target = max(targets, key=lambda each: (each.shard.state.node_id == target_id, each.shard.reading))
         target.arriving[int(slot)] = shard
-        if target.shard.reading <= shard.reading:
+        if target.shard.reading <= shard.last_departure:
             unread.append(target.shard)
     return unread
 

@@ -47,6 +47,7 @@ class ShardRecord(TypedDict):
     deletions: int
     database: NotRequired[int]
     hidden_slots: NotRequired[list[list[int]]]
+    quiet_since: NotRequired[int | None]
 
 
 class DropRecord(TypedDict):
@@ -155,6 +156,7 @@ def _shard_record(shard: ShardPoint) -> ShardRecord:
         cluster_id=state.cluster_id,
         read_ms=shard.read_ms,
         reading=shard.reading,
+        quiet_since=shard.quiet_since,
         is_stale=shard.is_stale,
         config_epoch=state.config_epoch,
         slots=state.slots,
@@ -203,6 +205,7 @@ def _shard(record: ShardRecord) -> ShardPoint:
         state=state,
         read_ms=record["read_ms"],
         reading=record["reading"],
+        quiet_since=record.get("quiet_since"),
         is_stale=record["is_stale"],
         flushes=record["flushes"],
         deletions=record["deletions"],

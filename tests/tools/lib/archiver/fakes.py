@@ -6,6 +6,7 @@ from concurrent.futures import Future
 from copy import deepcopy
 from hashlib import sha256
 from itertools import count
+from math import inf
 
 from starling.protocol.archiving import NodeState
 from starling.protocol.resp.primitives import encode_command
@@ -94,11 +95,12 @@ class Node:
         self.address, self.stream, self.feeds = (name, 1), bytearray(), []
         self.answers, self.skew_ms, self.flags = True, 0, frozenset({"master"})
         self.now, self.early_ms = Now(), 0
+        self.delay_ms, self.is_streaming, self.after_reading = 0, True, lambda: None
 
     def write(self, *argv):
         self.stream += (data := encode_command(argv))
         self.state.offset = len(self.stream)
-        for each in self.feeds:
+        for each in self.feeds if self.is_streaming else ():
             each.chunks.append((data, self.now.monotonic_ms - self.early_ms))
 
 
@@ -122,17 +124,18 @@ class World:
     def _set_clocks(self):
         self.now.monotonic_ms, self.now.wall_ms = self.time_ms - START_MS, self.time_ms + self.skew_ms
 
-    def run(self, seconds, writes=True):
-        """Each node that answers writes the true time before each interval."""
-        for _ in range(int(seconds * 1000) // self.interval_ms):
-            self.time_ms += self.interval_ms
+    def run(self, seconds, writes=True, step_ms=0):
+        """Each node that answers writes the true time before each step, by default an interval."""
+        step_ms = step_ms or self.interval_ms
+        for _ in range(int(seconds * 1000) // step_ms):
+            self.time_ms += step_ms
             self._set_clocks()
             for each in self.nodes if writes else ():
                 if each.answers:
                     each.write(b"SET", b"time", b"%d" % self.time_ms)
-            while self._slow and self._slow[0][0] <= self.time_ms:
-                _, result, work = self._slow.popleft()
-                _resolve(result, work)
+            for due in [each for each in self._slow if each[0] <= self.time_ms]:
+                self._slow.remove(due)
+                _resolve(*due[1:])
             for _ in range(_TICKS):
                 self.recorder.tick()
 
@@ -187,9 +190,12 @@ class World:
         def read():
             node, self.lag_ms = self._node(address), lag_ms
             node.state.clock_ms = self.time_ms + node.skew_ms
-            return deepcopy(node.state)
+            state = deepcopy(node.state)
+            node.after_reading()
+            return state
 
-        return _resolve(Future(), read) if address in self._view().addresses else Future()
+        delay_ms = next((each.delay_ms for each in self.nodes if each.address == address), inf)
+        return self._later(delay_ms, read)
 
     def read_cluster(self, _shared_version):
         return _resolve(Future(), self._view)
@@ -208,9 +214,13 @@ class World:
         return _resolve(Future(), lambda: copy)
 
     def use_storage(self, objects, job):
-        if not (self.upload_ms and job.func is Objects.create):
-            return _resolve(Future(), lambda: job(objects))
-        self._slow.append((self.time_ms + self.upload_ms, Future(), lambda: job(objects)))
+        is_slow = self.upload_ms and job.func is Objects.create
+        return self._later(self.upload_ms if is_slow else 0, lambda: job(objects))
+
+    def _later(self, delay_ms, work):
+        if not delay_ms:
+            return _resolve(Future(), work)
+        self._slow.append((self.time_ms + delay_ms, Future(), work))
         return self._slow[-1][1]
 
     def token(self):

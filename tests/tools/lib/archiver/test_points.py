@@ -1,14 +1,19 @@
 """The points that a recorder takes while shards stall or die, and while clocks are wrong."""
 
+import re
+from itertools import count, pairwise
+from random import Random
+
 import pytest
 
+from starling.protocol.archiving import MOVED_DEL
 from starling.tools.archive.timeline import timeline
 from starling.tools.lib.archiver import recorder
 from starling.tools.lib.archiver.clock import SETTLE_MS, Clock
 from starling.tools.lib.archiver.outside import Now
 from starling.tools.lib.archives.points import choose_shares, stale_slots
 from starling.tools.lib.errors import AdminError
-from tests.tools.lib.archiver.fakes import START_MS, World
+from tests.tools.lib.archiver.fakes import START_MS, World, seconds
 
 YEAR_MS = 365 * 86_400_000
 MOVE = b"REPLCONF", b"capa", b'slot-state:{"marks":{"5":["migrating","b"]}}'
@@ -50,11 +55,84 @@ def test_a_stale_shard_keeps_the_keys_that_have_left_it_since_its_reading(world)
     assert b"moved" not in world.restored()["a"]
 
 
+def open_slots(*nodes):
+    """Opens a slot from each node to the next."""
+    for source, target in pairwise(nodes):
+        slot = str(source.state.slots[0][0] + 5)
+        source.state.migrating[slot], target.state.importing[slot] = target.address[0], source.address[0]
+        source.write(*MOVE)
+        target.write(*MOVE)
+
+
+@pytest.mark.parametrize("length", [2, 3])
+def test_a_cycle_of_open_slots_has_a_point_each_second(world, length):
+    open_slots(*world.nodes[:length], world.nodes[0])
+    world.run(3)
+    world.start().run(3)
+    assert seconds(world.catalog())[-6:] == [*range(world.time_ms - 5000, world.time_ms + 1, 1000)]
+    world.assert_right()
+
+
+@pytest.mark.parametrize("seed", range(10))
+@pytest.mark.parametrize("length", [2, 3])
+def test_no_point_lacks_a_key_that_moves_in_a_cycle_between_two_readings(world, length, seed):
+    rng, cycle, numbers = Random(seed), [*world.nodes[:length], world.nodes[0]], count()
+
+    def move():
+        for source, target in pairwise(cycle):
+            if rng.random() < 0.2:
+                target.write(b"RESTORE", key := b"key:%d" % next(numbers))
+                source.write(MOVED_DEL, key)
+
+    open_slots(*cycle)
+    for each in world.nodes:
+        each.after_reading = move
+    world.run(30)
+    catalog = world.catalog()
+    assert len(seconds(catalog)) > 30
+    for time_ms in seconds(catalog):
+        data = b"".join(world.restored(time_ms + 500, catalog).values())
+        left, arrived = ({*re.findall(name + rb"\s+\S+\s+(\S+)", data)} for name in (MOVED_DEL, b"RESTORE"))
+        assert left <= arrived
+
+
+def test_an_open_slot_to_a_dead_target_is_stale_while_no_key_leaves_its_source(world):
+    open_slots(*world.nodes[:2])
+    world.run(2)
+    world.nodes[1].answers = False
+    world.run(5)
+    assert world.last_write_ms() == world.time_ms
+    assert 5 in stale_slots(choose_shares(world.catalog().point_at(None).shards))
+
+
+@pytest.mark.parametrize("is_moving", [False, True])
+@pytest.mark.parametrize("stall", ["stream", "answer", "one slow answer"])
+def test_a_point_has_the_writes_up_to_its_time_while_a_shard_stalls(world, stall, is_moving):
+    source, target, slow = world.nodes
+    if is_moving:
+        open_slots(source, target)
+        source.after_reading = lambda: source.write(MOVED_DEL, b"key")
+    if stall == "one slow answer":
+        slow.after_reading = lambda: setattr(slow, "delay_ms", 0)
+    slow.is_streaming, slow.delay_ms = stall != "stream", {"stream": 0, "answer": 700}.get(stall, 300)
+    world.run(6, step_ms=100)
+    catalog = world.catalog()
+    points = {
+        each.time_ms for _, whole in catalog.read(1, catalog.newest().number) for each in whole.points()
+    }
+    points = [each for each in points if each > START_MS + 10_500]
+    assert len(points) >= 2
+    for time_ms in points:
+        last = {name: int(re.findall(rb"\d{13}", data)[-1]) for name, data in world.restored(time_ms).items()}
+        assert last["a"] == last["b"] == time_ms >= last["c"]
+
+
 def test_a_move_to_a_stale_target_is_no_restore_point(world):
     source, target, _ = world.nodes
-    source.state.migrating, target.state.importing = {"5": "b"}, {"5": "a"}
+    open_slots(source, target)
     world.run(2)
     before_ms, target.answers = world.time_ms, False
+    source.write(MOVED_DEL, b"key")
     world.run(5)
     assert world.catalog().point_at(None).time_ms == before_ms
     assert timeline(world.catalog(), world.time_ms)[-1]["detail"].startswith("it has not ended: slots are")

@@ -30,7 +30,10 @@ _ASKED = "simulated-asked-us"
 
 
 class Taken(NamedTuple):
+    """The true times of a point's first request, and of its last reading."""
+
     time_us: int
+    last_us: int
     may_be_misdated: bool
 
 
@@ -117,17 +120,18 @@ class Archiver:
                     recorder.tick()
                     self._may_be_misled |= not self._has_point and len(self.distortions.clocks_ms) > 1
                     if (point := recorder.last_point) is not None and point is not before:
-                        self._note(point)
+                        self._note(point, recorder.last_point_ms, connections.read_us)
                     process.wait(partial(_has_news, process, process.finished), _TICK_S)
 
     def _read_clocks(self, now: Now) -> None:
         now.monotonic_ms = self._state.now_ms
         now.wall_ms = now.monotonic_ms + self.distortions.clocks_ms.get(HOST, 0)
 
-    def _note(self, point: Point) -> None:
+    def _note(self, point: Point, point_ms: int, read_us: int) -> None:
         state = self._state
         self._has_point |= not point.problem
-        self.taken[identity_of(point)] = Taken(state.cluster.simulation.now_us, self._may_be_misled)
+        last_us = max(point_ms * 1000 + 999, read_us)
+        self.taken[identity_of(point)] = Taken(point_ms * 1000, last_us, self._may_be_misled)
         if state.timeline is not None:
             shards = (
                 f"{each.address}{' stale' * each.is_stale} at {each.state.offset} {each.state.slots}"
@@ -152,12 +156,13 @@ class _Connections(Connections):
     ) -> None:
         super().__init__(nodes, process.spawn, token, say)
         self._process, self._run, self._distortions = process, state, distortions
+        self.read_us = 0
 
     def _read_node(self, address: Address, lag: int | str) -> NodeState:
         simulation, distortions = self._run.cluster.simulation, self._distortions
         began_us = simulation.now_us
         found = super()._read_node(address, lag)
-        found.settings[_ASKED] = str(began_us)
+        found.settings[_ASKED], self.read_us = str(began_us), simulation.now_us
         found.clock_ms += distortions.clocks_ms.get(address[0], 0)
         self._process.sleep((distortions.late_until_ms.get(address[0], 0) - simulation.now_ms) / 1000)
         return found

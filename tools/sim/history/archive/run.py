@@ -154,14 +154,15 @@ class Archiving:
             state.hits["archive: points restored"] += 1
             state.hits["archive: points with a stale shard"] += any(each.shard.is_stale for each in shares)
             state.hits["archive: points with a moving slot"] += any(each.arriving for each in shares)
-            last_us = taken.time_us
-            if not taken.may_be_misdated:
-                last_us = min(last_us, point.time_ms * 1000 + 999)
-                if abs(error_ms := point.time_ms - taken.time_us // 1000) > TOLERANCE_MS:
-                    wrong.append(f"{point.serial}: its time is off by {error_ms} ms")
+            error_ms = point.time_ms - taken.time_us // 1000
+            tolerance_ms = TOLERANCE_MS if state.hits["archive: clock step"] else 1
+            if abs(error_ms) > tolerance_ms and not taken.may_be_misdated:
+                wrong.append(f"{point.serial}: its time is off by {error_ms} ms")
+            if any(asked_us(each.shard) < taken.time_us for each in shares if not each.shard.is_stale):
+                wrong.append(f"{point.serial}: a shard was read before its time")
             if any(each.values != results[0].values for each in results):
                 wrong.append(f"{point.serial}: two restores differ")
-            if text := self._objection(results[0], writes, last_us):
+            if text := self._objection(results[0], writes, taken.last_us):
                 wrong.append(f"{point.serial}: {text}")
         if wrong:
             state.failures.append(f"wrong point: {wrong[0]} ({len(wrong)} in all)")
@@ -169,7 +170,7 @@ class Archiving:
     def _objection(
         self, restored: Restored, writes: dict[str, list[Operation]], last_us: int, first_us: int = 0
     ) -> str:
-        """By default, the period of each key begins with the reading of its slot's owner."""
+        """By default, the period of each key begins with the first reading of a shard that has its slot."""
         if restored.doubled:
             return f"two shards have {restored.doubled[0]}"
         locate = self._state.setup.layout.locate
@@ -178,6 +179,8 @@ class Archiving:
         for key in self._keys:
             slot, value = key_slot(key.encode()), restored.values.get(locate(key))
             owner = next(each.shard for each in restored.shares if slot in each.owned)
-            if text := objection(writes.get(key, ()), value, first_us or asked_us(owner), last_us):
+            targets = (each.shard for each in restored.shares if slot in each.arriving)
+            start_us = first_us or min(map(asked_us, (owner, *targets)))
+            if text := objection(writes.get(key, ()), value, start_us, last_us):
                 return f"{key} = {value} from {owner.address}{' (stale)' * owner.is_stale} {text}"
         return ""
