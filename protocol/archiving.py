@@ -4,8 +4,8 @@
   starts a full sync: `PSYNC ? -1` streams from the present offset, both forms answer `+CONTINUE id offset`,
   and a position that is not available gets the error NOCONTINUE.
 - `REPLCONF archive-point LAG` returns a NodeState. LAG is the age in milliseconds of the newest complete
-  restore point, or -1 if there is none. `none` reports no lag, and `off` makes the node forget a retired
-  archiver.
+  restore point, or -1 if there is none. `none` reports no lag, and `off` retires the archiver. Until
+  then, a cluster or server that has had a report expects more, even after a restart.
 - `REPLCONF archive-hold MS` pauses the writes of the other clients, until this client's next write or for
   MS milliseconds. 0 ends that. With it, `starling undo` can replace a key that is written all the time.
 """

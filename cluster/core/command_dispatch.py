@@ -38,6 +38,7 @@ class CommandDispatch:
     _local_copy: parts.LocalCopy
     _management: parts.Management
     _identity: parts.Identity
+    _archiving: parts.Archiving
     _to: Components
 
     def execute(self, command: admin.AdminCommand) -> str:
@@ -103,6 +104,8 @@ class CommandDispatch:
                 self._to.addresses.hostname_resolved(command.node_id, command.hosts)
             case reports.SeedResolved() | reports.DataSetAside():
                 self._to.discovery.execute(command)
+            case reports.ArchiverExpected():
+                self._archiving.expect(is_expected=command.is_expected)
             case admin.Publish():
                 self._to.publishing.publish(command)
             case _ if isinstance(command, AutopilotCommand):

@@ -115,7 +115,9 @@ class Components:
             still_silent=lambda peer: self.addresses.try_other_addresses(peer),
             probed_suspect=self._probed_suspect,
         )
-        self.prober = Prober(env, outbox, members, voters, local_copy, self.round_trip, probe_listener)
+        self.prober = Prober(
+            env, outbox, members, voters, local_copy, state.archiving, self.round_trip, probe_listener
+        )
         self.suspicion = Suspicion(env, outbox, members, voters, self.gossip, self.announcer, self.prober)
         self.addresses = Addresses(env, outbox, members, self.announcer, self.prober)
         self.capabilities = CapabilityExchange(env, outbox, members, state.member_keys)
@@ -346,6 +348,7 @@ class Components:
     def restore(self, loaded: nodes_format.SavedView) -> None:
         self.database_switch.set(is_allowed=loaded.allows_databases)
         self._state.identity.restore()
+        self._state.archiving.restore(loaded.archiving)
         self._state.epochs.restore(loaded.current_epoch, loaded.last_vote_epoch)
         self._state.votes.restore(loaded.sync_records, loaded.granted_votes)
         self._state.promises.note_duration(self._state.env.now_ms, loaded.promise_ms)
@@ -406,6 +409,7 @@ class Components:
             self._state.local_copy.keep_in_sync(())
         self.agreement.reset()
         self.database_switch.set(is_allowed=False)
+        self._state.archiving.restore(0)
         self.atomic.reset(was_replica=was_replica)
         self.discovery.reset()
         self.autopilot.reset()

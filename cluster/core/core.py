@@ -118,6 +118,7 @@ class Core:
         self.outbox, self.members, self.voters = state.outbox, state.members, state.voters
         self.slot_map, self.epochs, self.votes = state.slot_map, state.epochs, state.votes
         self.promises, self.local_copy, self.management = state.promises, state.local_copy, state.management
+        self.archiving = state.archiving
         self.settings, self.me, self.peers = state.env.settings, state.members.me, state.members.peers
         self.identity, self.member_keys = state.identity, state.member_keys
         self.owners = state.slot_map.owners
@@ -129,11 +130,11 @@ class Core:
         self._components = components = Components(state)
         self._messages = MessageDispatch(
             state.outbox, state.members, state.slot_map, state.epochs, state.promises, state.local_copy,
-            state.identity, components,
+            state.identity, state.archiving, components,
         )  # fmt: skip
         self._commands = CommandDispatch(
             state.env, state.outbox, state.members, state.voters, state.slot_map, state.local_copy,
-            state.management, state.identity, components,
+            state.management, state.identity, state.archiving, components,
         )  # fmt: skip
         self._render = partial(nodes_format.saved_text, state)
         self.discovery = components.discovery

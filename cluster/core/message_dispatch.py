@@ -28,6 +28,7 @@ class MessageDispatch:
     _promises: parts.Promises
     _local_copy: parts.LocalCopy
     _identity: parts.Identity
+    _archiving: parts.Archiving
     _to: Components
 
     def receive(self, source: Address, message: bus.Message) -> None:
@@ -201,6 +202,7 @@ class MessageDispatch:
         )
         self._to.prober.receive_probe(peer, message, stale=stale, voted_out=voted_out, promise_ms=promise_ms)
         self._to.capabilities.heard_from(peer)
+        self._archiving.merge(message.archiving)
         self._to.anti_entropy.compare(peer, message.view)
 
     def _send_current_owners(self, peer: Peer, source: Address) -> None:

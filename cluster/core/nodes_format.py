@@ -22,6 +22,7 @@ Source: https://redis.io/docs/latest/commands/cluster-nodes/
 
 - `handOverEpoch`: this node raises currentEpoch when it hands over a slot (slots/forgotten.py).
 - `databases`: every member has had several databases (membership/database_switch.py).
+- `archiving`: it is odd while the cluster expects an archiver (state/archiving.py).
 - `busKeys`: the members' public keys (state/member_keys.py).
 - `forgotten`: the nodes that CLUSTER FORGET has removed (state/tombstones.py).
 - `joinKeys`: no member runs release 2.0 any more, so a hash or a certificate admits none.
@@ -188,6 +189,8 @@ def saved_text(state: State) -> str:
         lines[-1] += " handOverEpoch 1"
     if state.env.settings.allows_databases:
         lines[-1] += " databases 1"
+    if state.archiving.changes:
+        lines[-1] += f" archiving {state.archiving.changes}"
     if state.member_keys.are_saved and state.members.others:
         lines[-1] += f" busKeys {state.member_keys.to_text()}"
     if state.tombstones.entries:
@@ -253,6 +256,7 @@ class SavedView:
     incarnation: int = 0
     has_hand_over_epoch: bool = False
     allows_databases: bool = False
+    archiving: int = 0
     bus_keys: dict[str, bytes] | None = None
     tombstones: list[Tombstone] = field(default_factory=list)
     uses_join_keys: bool = False
@@ -383,6 +387,7 @@ class _Parser:
         view.has_hand_over_epoch = "handOverEpoch" in pairs
         view.uses_join_keys = "joinKeys" in pairs
         view.allows_databases = "databases" in pairs
+        view.archiving = self._number_in(pairs.get("archiving", "0"), VERSION_MAX - 1)
         view.data = saved_data.from_text(pairs.get("savedData", ""))
         view.retired_id = self._id(pairs["setAside"]) if "setAside" in pairs else ""
         if "founding" in pairs:

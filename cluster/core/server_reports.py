@@ -125,6 +125,13 @@ class MarksReplicated:
 
 
 @value
+class ArchiverExpected:
+    """An archiver has reported to this node, or an operator has retired it."""
+
+    is_expected: bool
+
+
+@value
 class NodesListed:
     """Reports that a client has run CLUSTER NODES while members may lack this node's latest slots."""
 
@@ -184,6 +191,7 @@ ServerReport: TypeAlias = (
     | MarksLoaded
     | MarksReplicated
     | NodesListed
+    | ArchiverExpected
     | KeysLoaded
     | ConnectionRefused
     | HostnameResolved

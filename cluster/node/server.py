@@ -49,6 +49,7 @@ from starling.cluster.node.persistence.directory.aof_folder import AofFolder
 from starling.cluster.node.persistence.directory.claims import FileClaims
 from starling.cluster.node.persistence.loading import LoadError
 from starling.cluster.node.persistence.parts import Persistence
+from starling.cluster.node.replication.archive_expectation import ClusterExpectation, ServerExpectation
 from starling.cluster.node.replication.failover import CoordinatedFailover
 from starling.cluster.node.replication.replicas import ReplicaLinks
 from starling.cluster.node.request_hooks import NodeRequestHooks
@@ -148,6 +149,11 @@ class ServerNode:
         if self.cluster is not None:
             self.cluster.shared.start(acl_text)
         self.stored_changes.start()
+        self.server.primary_side.archive.keep_in(
+            ServerExpectation(self.world, self.log, self.options, self.stored_changes.paths_with)
+            if self.core is None
+            else ClusterExpectation(self.core)
+        )
         self._offset_clock()
 
     def _open_folder(self, process: ProcessInfo) -> tuple[FileClaims, StoredCluster | None]:

@@ -504,7 +504,7 @@ class Directives:
     """Maximum age in seconds of a replica's last ack for `min-replicas-to-write`."""
     recovery_max_lag = Integer(0)
     """Seconds by which `starling archive` may lag before `starling status` and the metrics report it. If set,
-    a missing archiver is reported too. 0 means 60 s, and only once an archiver has run."""
+    a missing archiver is reported too. 0 means 60 s, from an archiver's first report until it is retired."""
     replica_announce_ip = Text(alias="slave-announce-ip", shared=False)
     """The address that a replica reports to its primary."""
     replica_announce_port = Integer(0, 0, 65535, alias="slave-announce-port", shared=False)

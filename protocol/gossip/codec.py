@@ -253,7 +253,7 @@ _LAYOUTS: dict[int, Layout] = {
         },
     ),
     122: Layout(IdInUse, {"run": U64}),
-    3: Layout(Probe, _PROBE, added=_HEALTH),
+    3: Layout(Probe, _PROBE, added={**_HEALTH, "archiving": VERSION}),
     4: Layout(
         Ack,
         {**_PROBE, "stale": FLAG, "voted_out": _NODE_IDS},

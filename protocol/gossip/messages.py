@@ -382,6 +382,8 @@ class Probe(Message):
 
     A node that fsyncs every write adds the replication position of its files as `saved_id` and
     `saved_offset`. An older copy of those files can then be recognized.
+
+    `archiving` is odd while the sender expects an archiver. The highest number in a cluster wins.
     """
 
     kind: ClassVar[str] = "ping"
@@ -395,6 +397,7 @@ class Probe(Message):
     saved_id: str = ""
     saved_offset: int = 0
     indexes: int = 0
+    archiving: int = 0
 
 
 @value

@@ -130,6 +130,7 @@ class Prober:
     _members: parts.Members
     _voters: parts.Voters
     _local_copy: parts.LocalCopy
+    _archiving: parts.Archiving
     _round_trip: RoundTrip
     _listener: ProbeListener
 
@@ -334,6 +335,7 @@ class Prober:
             self._local_copy.offset,
             accusation(peer),
             *self._own_health(),
+            self._archiving.changes,
         )
 
     def _own_health(self) -> tuple[int, int, bool, str, int, int]:

@@ -1,5 +1,6 @@
 """The parts of the state that a component can ask for."""
 
+from starling.cluster.core.state.archiving import Archiving as Archiving
 from starling.cluster.core.state.environment import Environment as Environment
 from starling.cluster.core.state.epochs import Epochs as Epochs
 from starling.cluster.core.state.identity import Identity as Identity

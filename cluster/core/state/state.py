@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from starling.cluster.core.peers import Peer
+from starling.cluster.core.state.archiving import Archiving
 from starling.cluster.core.state.environment import Environment
 from starling.cluster.core.state.epochs import Epochs
 from starling.cluster.core.state.identity import Identity
@@ -31,6 +32,7 @@ class State:
         self.identity = Identity(outbox)
         self.member_keys = MemberKeys(outbox)
         self.tombstones = Tombstones(outbox)
+        self.archiving = Archiving(outbox)
         self.voters = Voters(env, outbox, members)
         self.slot_map = SlotMap(outbox, members, base)
         self.epochs = Epochs(outbox, me, base.current_epoch)

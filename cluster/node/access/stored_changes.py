@@ -93,6 +93,10 @@ class StoredChanges:
         is_relative = options.dir != first_dir and not first_name.startswith("/")
         return [*dict.fromkeys((f"{first_dir}/{first_name}" if is_relative else first_name, self._name()))]
 
+    def paths_with(self, suffix: str) -> list[str]:
+        """Returns the paths for another file that the next start must find together with the data."""
+        return [each.removesuffix(ACCESS_SUFFIX) + suffix for each in self._paths()]
+
     def _load(self) -> dict[Key, Change]:
         files, options, name = self._world.files, self._server.options, self._name()
         try:

@@ -35,7 +35,7 @@ def has_data_to_archive(server: Server) -> bool:
 def answer_point(server: Server, lag: bytes) -> Reply:
     """Records the archiver's lag and returns a NodeState. With `off`, forgets a retired archiver instead."""
     if lag.lower() == b"off":
-        server.primary_side.archive.clear()
+        server.primary_side.archive.retire()
         return OK
     if lag.lower() != b"none":
         lag_ms = parse_integer(lag)
