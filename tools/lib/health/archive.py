@@ -38,9 +38,14 @@ def find(report: ClusterReport) -> Iterator[Finding]:
         archive.lag_seconds is not None and archive.lag_seconds <= archive.max_lag_seconds
     ):
         return
+    text = f"the archive is behind: {archive.summary}"
+    if archive.is_reporting:
+        action = "The archiver runs. Bring back any shard that is down, or fix the cause that its log gives"
+        yield ARCHIVE_BEHIND.found([], text, Remedy(action))
+        return
     commands = [report.call_command("REPLCONF archive-point off")]
     if any(each.directive("recovery-max-lag") not in ("0", None) for each in report.nodes.values()):
-        commands.append(report.set_command("recovery-max-lag 0"))
+        # It goes first, because `starling call` exits with 1 while a node is down.
+        commands.insert(0, report.set_command("recovery-max-lag 0"))
     retire = Remedy("If you have retired the archiver, stop expecting its reports", " && ".join(commands))
-    text = f"the archive is behind: {archive.summary}"
     yield ARCHIVE_BEHIND.found([], text, Remedy(ARCHIVE_BEHIND.remedy), retire)

@@ -93,6 +93,10 @@ class ArchiveStatus:
     report_age_seconds: float | None
 
     @property
+    def is_reporting(self) -> bool:
+        return self.report_age_seconds is not None and self.report_age_seconds < min(10, self.max_lag_seconds)
+
+    @property
     def summary(self) -> str:
         if self.lag_seconds is None or self.report_age_seconds is None:
             return "no archiver has reported"
@@ -100,7 +104,7 @@ class ArchiveStatus:
         text = (
             f"the newest restore point is {lag} old" if self.state == "ok" else f"no restore point for {lag}"
         )
-        if self.report_age_seconds < min(10, self.max_lag_seconds):
+        if self.is_reporting:
             return text
         return f"{text}, and the archiver has not reported for {self.report_age_seconds:,.0f} s"
 

@@ -93,6 +93,13 @@ def find_unready(report: ClusterReport, others: list[Finding]) -> list[Finding]:
 
 
 def _failed(report: ClusterReport, member: MemberStatus) -> Finding:
+    if report.is_displaced(member):
+        text = f"the former node at {member.name} has failed, and one with another id runs there"
+        when = "" if member.role == "spare" else " once its shard is served"
+        remedy = Remedy(f"Remove it{when}", f"starling del-node {report.entry} {member.id}")
+        if report.status.is_managed:
+            remedy = Remedy(f"The autopilot removes it{when}")
+        return NODE_FAILED.found([member], text, remedy)
     if report.status.is_managed and member.role == "spare":  # It may also be drained, or a replaced primary.
         action = "Start the node again if it is still needed; otherwise the autopilot removes it"
         return NODE_FAILED.found([member], f"the node {member.name} has failed", Remedy(action))

@@ -6,6 +6,7 @@ The nodes say why they do not take over, so an ordinary failover raises no alarm
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
 from functools import reduce
 from itertools import chain
 
@@ -63,13 +64,15 @@ _LOSSES = {
 def find(report: ClusterReport) -> Iterator[Finding]:
     # An attempt at founding that loses a node is abandoned and begun again.
     if report.status.state != "founding":
-        yield from _Outages(report).find()
+        outages = _Outages(report)
+        yield from map(outages.with_displaced, outages.find())
 
 
 class _Outages:
     def __init__(self, report: ClusterReport) -> None:
         self._report, self._status, self._owners = report, report.status, report.owners
         self._down = {each.id for each in report.members if report.is_down(each)}
+        self._displaced = {each.id for each in report.members if report.is_displaced(each)}
 
     def find(self) -> Iterator[Finding]:
         dead = [each for each in self._owners if each.id in self._down]
@@ -94,13 +97,33 @@ class _Outages:
             if primary.failover_blocked == "waiting-for-replica":
                 yield self._waiting(primary)
 
+    def with_displaced(self, finding: Finding) -> Finding:
+        """A node also starts empty if its disk is not mounted, and its data is then not lost."""
+        ids = self._displaced.intersection(finding.nodes)
+        if not (displaced := [each for each in self._report.members if each.id in ids]):
+            return finding
+        remedy = Remedy(
+            f"If the former data of {names(displaced)} still exists, as on a disk that was not mounted, "
+            "restart on that directory instead"
+        )
+        text = f"{finding.text}. {names(displaced)} came back with a new node id, as on an empty disk"
+        return replace(finding, text=text, remedies=(*finding.remedies, remedy))
+
+    def _away(self, members: Sequence[MemberStatus]) -> list[MemberStatus]:
+        return [each for each in members if each.id not in self._displaced]
+
+    def _start(self, members: Sequence[MemberStatus]) -> list[Remedy]:
+        if not (away := self._away(members)):
+            return []
+        return [Remedy(f"Start {names(away)} again with the same data directory, or repair the network")]
+
     def _no_majority(self, dead: Sequence[MemberStatus]) -> Finding:
         alive = len(self._owners) - len(dead)
         text = (
             f"{are_down(dead)}. With {alive} of {len(self._owners)} primaries there is no majority, so no "
             "replica can be elected"
         )
-        remedies = [_start(dead), *dict.fromkeys(chain.from_iterable(map(self._last_resorts, dead)))]
+        remedies = [*self._start(dead), *dict.fromkeys(chain.from_iterable(map(self._last_resorts, dead)))]
         # These give up every unreachable shard, so the takeovers must come before them.
         remedies.sort(key=lambda each: each.command.startswith(("starling restore", "starling fix")))
         return NO_MAJORITY.found(dead, text, *remedies)
@@ -112,7 +135,7 @@ class _Outages:
             f"{are_down(dead)}. With {len(status.voters) - len(dead)} of {len(status.voters)} voters there "
             "is no majority, so no clients are served"
         )
-        remedies = [_start(dead)]
+        remedies = self._start(dead)
         if alive := [
             each for each in self._report.members if each.role != "spare" and each.id not in self._down
         ]:
@@ -134,7 +157,7 @@ class _Outages:
         text = f"No majority of the voters can save a vote: {names(unsaved)} {_UNSAVED}"
         if dead := [self._status.member(each) or MemberStatus(each) for each in absent]:
             text += f", and {are_down(dead)}"
-        return NO_MAJORITY.found([*dead, *unsaved], text, *([_start(dead)] if dead else []), _repair(unsaved))
+        return NO_MAJORITY.found([*dead, *unsaved], text, *self._start(dead), _repair(unsaved))
 
     def _no_successor(self, primary: MemberStatus) -> Finding:
         replicas = self._report.replicas(primary)
@@ -143,14 +166,19 @@ class _Outages:
             for each in replicas
         ]
         text = f"{primary.name} is down, and no replica can take over: {'; '.join(reasons) or 'it has none'}"
-        away = self._report.down_replicas(primary)
-        if all(each.failover_blocked == "not-in-sync" for each in replicas):
+        away = self._away(self._report.down_replicas(primary))
+        if self._away([primary]) and all(each.failover_blocked == "not-in-sync" for each in replicas):
             text += f". {primary.name} has the only in-sync copy, so the shard waits for it"
         resume = Remedy(
             f"Resume or reconnect {names(away)}: an in-sync replica takes over unless it loses data"
         )
         repairs = [_repair(unsaved)] if (unsaved := self._unsaved(replicas)) else []
-        remedies = _start([primary]), *repairs, *([resume] if away else []), *self._last_resorts(primary)
+        remedies = (
+            *self._start([primary]),
+            *repairs,
+            *([resume] if away else []),
+            *self._last_resorts(primary),
+        )
         return NO_SUCCESSOR.found([primary, *replicas], text, *remedies)
 
     def _waiting(self, primary: MemberStatus) -> Finding:
@@ -169,7 +197,7 @@ class _Outages:
             )
         loss = "the writes that only the other nodes of its shard have, even acknowledged ones"
         remedies = (
-            *([_start(gone)] if gone else []),
+            *self._start(gone),
             *(self._takeover(each, f"Serve the data of {each.name}", loss) for each in choices),
         )
         text = f"{primary.name} has restarted, and serves no clients {reason}"
@@ -177,19 +205,29 @@ class _Outages:
 
     def _last_resorts(self, primary: MemberStatus) -> list[Remedy]:
         if not (replicas := self._report.live_replicas(primary)):
-            command = f"starling fix {self._report.entry} --with-unreachable-primaries"
-            loss = "all keys of every shard that is still unreachable"
-            action = "If a whole shard is lost for good, run any takeover above and then give up its slots"
-            restore = Remedy(
-                "If a whole shard is lost for good, run any takeover above and then restore its slots from "
-                "the archive",
-                f"starling restore {self._report.entry} ARCHIVE --lost-shards",
-                "the shard's last writes, which had not reached the archive",
-            )
-            return [*([restore] if archive_status(self._report) else []), Remedy(action, command, loss)]
+            return self._for_lost_shard(primary)
         best = self._best(replicas)
         action = f"If {primary.name} is really down and stays so, promote {best.name}"
         return [self._takeover(best, action, _LOSSES.get(best.failover_blocked, _UNRECEIVED))]
+
+    def _for_lost_shard(self, primary: MemberStatus) -> list[Remedy]:
+        report = self._report
+        has_takeovers = any(each.id in self._down and report.live_replicas(each) for each in self._owners)
+        start = "If a whole shard is lost for good, "
+        start += "run the takeover of each other shard that is down, and then " * has_takeovers
+        give_up = Remedy(
+            f"{start}give up its slots",
+            f"starling fix {report.entry} --with-unreachable-primaries",
+            "all keys of every shard that is still unreachable",
+        )
+        if archive_status(report):
+            source, name, loss = "the archive", "ARCHIVE", "last writes, which had not reached the archive"
+        elif primary.id in self._displaced:
+            source, name, loss = "a backup", "BACKUP", "writes since the backup"
+        else:
+            return [give_up]
+        command = f"starling restore {report.entry} {name} --lost-shards"
+        return [Remedy(f"{start}restore its slots from {source}", command, f"the shard's {loss}"), give_up]
 
     def _takeover(self, member: MemberStatus, action: str, loss: str) -> Remedy:
         """A takeover keeps what the node has in memory, also from its time as a primary."""
@@ -241,7 +279,3 @@ def _has_partial_writes(fields: Mapping[str, str]) -> bool:
 
 def _repair(members: Sequence[MemberStatus]) -> Remedy:
     return Remedy(f"Repair the disk of {names(members)}, or free some space")
-
-
-def _start(members: Sequence[MemberStatus]) -> Remedy:
-    return Remedy(f"Start {names(members)} again with the same data directory, or repair the network")

@@ -20,7 +20,7 @@ from starling.tools.lib.health.autopilot_status import (
 )
 from starling.tools.lib.health.diagnosis import diagnose
 from starling.tools.lib.health.findings import Finding
-from starling.tools.lib.health.reports import ClusterReport, NodeReport, status_from_view
+from starling.tools.lib.health.reports import OTHER_ID, ClusterReport, NodeReport, status_from_view
 from starling.tools.lib.nodes.busy import read_busy
 from starling.tools.lib.nodes.index_usage import index_usage
 from starling.tools.lib.nodes.migrations import Dialect, running_migrations
@@ -113,7 +113,7 @@ def read_node(
         view[0].id if view else own_id.decode(errors="replace") if isinstance(own_id, bytes) else member.id
     )
     if member.id not in ("", found_id):
-        raise AdminError(f"{show(client.address)} now has a different node id")
+        raise AdminError(f"{show(client.address)} {OTHER_ID}")
     text = b"\n".join(each for each in texts if isinstance(each, bytes))
     fields = parse_fields(text.decode(errors="replace").splitlines())
     refusal = listed.reply if isinstance(listed, ServerError) else ""

@@ -19,6 +19,7 @@ from starling.tools.lib.nodes.unindexed import Unindexed
 from starling.tools.lib.nodes.write_acks import WriteAcks, parse_write_acks
 from starling.tools.lib.settings.state import DIRECTIVE, NodeSettings
 
+OTHER_ID = "now has a different node id"
 _LISTED_MAX = 4
 _NODE_TIMEOUT_MS = 15_000
 
@@ -175,6 +176,19 @@ class ClusterReport:
         therefore raises no alarm.
         """
         return member.health in ("fail", "pfail") and member.id not in self.nodes
+
+    def is_displaced(self, member: MemberStatus) -> bool:
+        """Whether another node runs in place of a member that is down, as after a start on an empty disk.
+
+        The member's host name counts if it has one, because its IP address may have gone to another host.
+        """
+        if not self.is_down(member):
+            return False
+        others = [each for each in self.members if each.id in self.nodes]
+        if any(each.name == member.name for each in others):
+            return True
+        is_reused = any(each.address == member.address for each in others)
+        return self.silent.get(member.id, "").endswith(OTHER_ID) and not is_reused
 
     def replicas(self, primary: MemberStatus) -> list[MemberStatus]:
         return self._replicas[primary.id]
