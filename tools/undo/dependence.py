@@ -96,9 +96,12 @@ def has_parts(name: bytes) -> bool:
     return name in _PARTS
 
 
-def overwritten_part(server: LocalServer, database: int, argv: Argv) -> object:
-    reply = server.run(database, _PARTS[argv[0]](argv))
-    return len(reply) if argv[0] == b"LREM" and type(reply) is list else reply
+def has_same_part(actual: LocalServer, wanted: LocalServer, database: int, argv: Argv) -> bool:
+    """LREM's elements may have other positions."""
+    read = _PARTS[argv[0]](argv)
+    one, other = actual.run(database, read), wanted.run(database, read)
+    is_count = argv[0] == b"LREM" and type(one) is type(other) is list
+    return len(one) == len(other) if is_count else bool(one == other)
 
 
 def run_on_both(actual: LocalServer, wanted: LocalServer, database: int, name: bytes, argv: Argv) -> bool:

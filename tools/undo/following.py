@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import math
+import time
+
 from starling.tools.lib.archiver.connections import node_state
 from starling.tools.lib.archives.arrivals import Chunk
 from starling.tools.lib.archives.catalog import open_catalog
@@ -15,6 +18,9 @@ from starling.tools.lib.errors import AdminError
 from starling.tools.lib.storage.locations import Location
 from starling.tools.undo.period import current_point
 from starling.tools.undo.replay import Replay
+
+_CLOSE_S = 0.02
+_LAG_S_MAX = 2.0
 
 
 class _Tail:
@@ -68,8 +74,8 @@ class Follower:
             if not self._tails:
                 return is_current
         try:
-            for tail in () if self.failure else self._tails:
-                self._drain(tail)
+            if not self.failure:
+                self._drain_all()
         except AdminError as error:  # The archive lags, so the replay cannot go on from it.
             self.failure = str(error)
             say(f"warning: {error}")
@@ -90,6 +96,20 @@ class Follower:
         except AdminError as error:
             self.close()
             self._tails, self.failure = [], str(error)
+
+    def _drain_all(self) -> None:
+        """Clients write meanwhile, so it repeats that for as long as it gains on them."""
+        before_s = math.inf
+        while True:
+            began_s = time.monotonic()
+            for tail in self._tails:
+                self._drain(tail)
+            spent_s = time.monotonic() - began_s
+            if spent_s > max(before_s, _LAG_S_MAX):
+                raise AdminError("the clients write faster than the undo can replay their writes")
+            if spent_s < _CLOSE_S or spent_s > before_s:
+                return
+            before_s = spent_s
 
     def _drain(self, tail: _Tail) -> None:
         end = node_state(tail.primary, "none").offset

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from random import Random
-from typing import Any, cast
+from typing import Any, BinaryIO, cast
 
 from starling.cluster.commands.keys.generic import put_new
 from starling.cluster.engine.engine import Engine
@@ -16,13 +16,15 @@ from starling.cluster.server.server import Server
 from starling.cluster.session.session import Kind, Session
 from starling.cluster.spec.options import ServerOptions
 from starling.cluster.store.clock import Clock
-from starling.cluster.store.dump import dump, restore
+from starling.cluster.store.dump import Loader, dump, restore
 from starling.cluster.store.footprint import SAMPLED_MEMBERS, estimated_bytes
 from starling.cluster.store.key_entry import expiry_of, value_in
 from starling.cluster.store.keyspace import Keyspace
 from starling.cluster.store.values.expiring_hash import ExpiringHash
 from starling.protocol.archiving import REPLAY_DIRECTIVES, NodeState
 from starling.tools.undo.values import Value
+
+_SNAPSHOT_PART_BYTES = 16 << 20
 
 
 class _Host:
@@ -80,6 +82,26 @@ class LocalServer:
         if database != self._session.database:
             self._session.context.select(database)
         return self._call(self._session, argv)
+
+    def read_snapshot(
+        self, file: BinaryIO, is_needed: Callable[[bytes], bool], aux: dict[bytes, bytes]
+    ) -> Iterator[tuple[int, bytes, Value | None]]:
+        """Yields the needed keys of an RDB file, and fills in `aux`. It loads a part of the file at a time,
+        so the server must be empty.
+        """
+        loader, self.clock.now_ms = Loader(self._databases, [], checksum=False), 0
+        while not loader.is_done:
+            if data := file.read(_SNAPSHOT_PART_BYTES):
+                loader.feed(data)
+            else:
+                loader.end()
+            for _ in loader.steps():
+                pass
+            for database in filter(Keyspace.stored_count, self._databases):
+                for key in filter(is_needed, database.keys()):
+                    yield database.index, key, self.get(database.index, key)
+                database.clear()
+        aux |= loader.aux
 
     def get(self, database: int, key: bytes) -> Value | None:
         if (entry := self._databases[database].stored(key)) is None:

@@ -64,25 +64,52 @@ class Replay:
     def apply(self, batch: Writes, *, is_archived: bool = True) -> None:
         self._time_ms, self._id_prefix = batch.time_ms, batch.id_prefix * is_archived
         self._keys.set_time(batch.time_ms)
+        may_be_named = is_archived and self._time_ms <= self._survey.last_ms
+        is_splittable = self._dependents is not Dependents.DISCARD
         for self._number, write in enumerate(batch.writes, batch.first):
-            argv = write[0][2]
-            if len(write) == 1 and (at := only_key(argv[0])) and not self._survey.is_needed(argv[at]):
-                continue  # Most writes take this way.
             if write[0][0] == UNKNOWN_DATABASE:
                 known = self._start.databases.get(batch.shard.stream, 0)
-                write[:] = [(known if index == UNKNOWN_DATABASE else index, *rest) for index, *rest in write]  # type: ignore[misc]
-            named = self._naming.named(batch, self._number, write) if is_archived else []
-            if self._start.indexes is not None:
-                self._start.indexes.apply(write, batch.time_ms, is_bad=bool(named))
-            if len(write) == 1 and write[0][1] not in OF_ALL_KEYS:
-                self._apply_to_keys(write, named)
+                write[:] = [(known if at == UNKNOWN_DATABASE else at, name, argv) for at, name, argv in write]
+            named = self._naming.named(batch, self._number, write) if may_be_named else []
+            if named or not is_splittable:
+                self._apply_write(batch.shard, write, named)
                 continue
-            for is_of_all, commands in groupby(write, lambda each: each[1] in OF_ALL_KEYS):
-                if is_of_all:
-                    for database, _, argv in commands:
-                        self._apply_to_all(batch.shard, database, argv, is_bad=bool(named))
-                else:
-                    self._apply_to_keys([*commands], named)
+            for command in write:
+                if not self._repeat_quickly(*command):
+                    self._apply_write(batch.shard, [command], [])
+        self._keys.make_room(batch.size_bytes)
+
+    def _repeat_quickly(self, database: int, name: bytes, argv: list[bytes]) -> bool:
+        """Returns False unless it is a common good command. The replay must be faster than the clients."""
+        if not (at := only_key(argv[0])) or name in (UNDO, b"MOVE"):
+            return False
+        if (row := self._keys.recent.get((database, argv[at])) or self._open(database, argv[at])) is None:
+            return True
+        if not row.differs:
+            self._actual.run(database, argv)
+        elif not (dependence.overwrites_nothing(name, argv) or self._sets_same_part(database, name, argv)):
+            return False
+        elif not dependence.run_on_both(self._actual, self._wanted, database, name, argv):
+            self._depends(row, name)
+        return True
+
+    def _sets_same_part(self, database: int, name: bytes, argv: list[bytes]) -> bool:
+        """An HDEL may be an expiry."""
+        return (
+            name != b"HDEL"
+            and dependence.has_parts(name)
+            and dependence.has_same_part(self._actual, self._wanted, database, argv)
+        )
+
+    def _apply_write(self, shard: ShardPoint, write: list[Command], named: list[Command]) -> None:
+        if self._start.indexes is not None:
+            self._start.indexes.apply(write, self._time_ms, is_bad=bool(named))
+        for is_of_all, commands in groupby(write, lambda each: each[1] in OF_ALL_KEYS):
+            if is_of_all:
+                for database, _, argv in commands:
+                    self._apply_to_all(shard, database, argv, is_bad=bool(named))
+            else:
+                self._apply_to_keys([*commands], named)
 
     def _apply_to_all(self, shard: ShardPoint, database: int, argv: list[bytes], *, is_bad: bool) -> None:
         """One conflict must not keep a whole database from coming back, so each key counts by itself."""
@@ -107,7 +134,6 @@ class Replay:
                 self._apply_steps([step], may_be_bad=self._naming.covers(step.database, step.argv[1]))
         else:
             self._apply_steps(steps, may_be_bad=bool(named))
-        self._keys.make_room(sum(sum(map(len, step.argv)) for step in steps))
 
     def _steps(self, write: list[Command], named: list[Command]) -> Iterator[_Step]:
         self._lacks_keys, named_ids = False, {*map(id, named)}
@@ -126,7 +152,7 @@ class Replay:
                     is_named = id(command) in named_ids
                     yield _Step(database, own_name, argv, rows, uses, len(rows) == len(found), is_named)
 
-    def _open(self, database: int, key: bytes, *, is_own: bool) -> Row | None:
+    def _open(self, database: int, key: bytes, *, is_own: bool = False) -> Row | None:
         """After the last bad write, only the affected keys and those linked with them matter."""
         keys, survey, found = self._keys, self._survey, None
         if (database, key) not in keys.loaded:
@@ -241,7 +267,7 @@ class Replay:
         if self._keys.is_settled(row) and not row.differs:
             row.reason = ""
         elif self._dependents is not Dependents.DISCARD:
-            self._depends(row, step)
+            self._depends(row, step.name)
 
     def _apply_good(self, steps: list[_Step]) -> None:
         dependent = [(step, row) for step in steps for row in self._overwritten(step)]
@@ -252,7 +278,7 @@ class Replay:
         for step, row in dependent:
             is_overwrite = dependence.has_parts(step.name) or step.uses[step.rows.index(row)] == "OW"
             if not (is_overwrite and self._dependents is Dependents.KEEP):
-                self._depends(row, step)
+                self._depends(row, step.name)
         for step in steps:
             self._repeat(step, may_discard=len(steps) == 1 and not self._lacks_keys)
 
@@ -264,11 +290,7 @@ class Replay:
             if not row.differs or use == "RO" or (use == "RW" and step.name in dependence.RENAMES):
                 continue
             if dependence.has_parts(step.name):
-                actual, wanted = (
-                    dependence.overwritten_part(each, step.database, step.argv)
-                    for each in (self._actual, self._wanted)
-                )
-                if actual != wanted:
+                if not dependence.has_same_part(self._actual, self._wanted, step.database, step.argv):
                     yield row
             elif row.reason.endswith("...") or not self._keys.is_settled(row):
                 yield row
@@ -291,15 +313,15 @@ class Replay:
             is_discarded = may_discard and self._dependents is Dependents.DISCARD
             self.discarded += is_discarded
             for row in () if is_discarded else _written([step]):
-                self._depends(row, step)
+                self._depends(row, step.name)
         elif len(rows) == 1 or step.name in dependence.MOVES:
             return
         for row in (linked := [*sources, *_written([step])]):
             row.is_affected = True
         self.together.join(row.id for row in linked)
 
-    def _depends(self, row: Row, step: _Step) -> None:
-        write = self._show(step.name)
+    def _depends(self, row: Row, name: bytes) -> None:
+        write = self._show(name)
         if not row.reason:
             row.reason = f"{DEPENDENT} {write}"
         elif row.reason.startswith(DEPENDENT) and not row.reason.endswith(("...", write)):

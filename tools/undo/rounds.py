@@ -41,7 +41,7 @@ class Rounds:
 
     def run(self) -> None:
         rounds = 0
-        while self._live.write(self._explained(self._new_plan().units()), in_pieces=rounds < 2):
+        while self._live.write(self._explained(self._new_plan().units()), in_pieces=not rounds):
             rounds += 1
             is_current = self._follower.catch_up()
             if not is_current or rounds == (_LIVE_ROUNDS if self._follower.is_live else _ARCHIVE_ROUNDS):

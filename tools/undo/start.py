@@ -11,25 +11,25 @@ from itertools import chain
 from pathlib import Path
 
 from starling.protocol.keyslot import key_slot
-from starling.protocol.rdb.file_records import KeyRecord
+from starling.protocol.rdb.errors import CorruptFile
+from starling.protocol.search_definitions import AUX_FIELD, Definitions
 from starling.tools.lib.archives.arrivals import CHUNK_BYTES, Chunk
 from starling.tools.lib.archives.catalog import Catalog, show_time
 from starling.tools.lib.archives.download import BASE, STREAM, download_chosen
 from starling.tools.lib.archives.points import Point, ShardPoint, Share, choose_shares
 from starling.tools.lib.archives.replay import left_to_sources
 from starling.tools.lib.archives.writes import OF_ALL_KEYS, Command, StreamParser, only_key
-from starling.tools.lib.bulk.reading.inputs import InputFile
-from starling.tools.lib.bulk.reading.large_key import LargeKey
-from starling.tools.lib.bulk.reading.rdb_file import RdbFile
 from starling.tools.lib.console.output import out
 from starling.tools.lib.console.stages import Stage
+from starling.tools.lib.errors import AdminError
 from starling.tools.lib.files.temporary import temporary_space
 from starling.tools.undo.dependence import linked_keys, split, used_keys
 from starling.tools.undo.groups import Groups
 from starling.tools.undo.indexes import Indexes
+from starling.tools.undo.local_server import LocalServer
 from starling.tools.undo.store import KeyStore
 from starling.tools.undo.survey import KEYS_MAX, Survey
-from starling.tools.undo.values import Value, from_record
+from starling.tools.undo.values import Value
 from starling.tools.undo.workspace import Workspace
 
 
@@ -72,15 +72,15 @@ class Start:
             store.add((each.database, each.key, each.slot, arriving.read(each.actual)) for each in rows)
 
     def _replay(self, shard: ShardPoint, slots: frozenset[int], keys: Workspace) -> None:
-        is_needed, loaded, run = self._needed(shard, slots), keys.loaded, keys.actual.run
+        is_needed, recent, run = self._needed(shard, slots), keys.recent, keys.actual.run
+        keys.store.add(self._snapshot_keys(shard, is_needed, keys.wanted))
         keys.set_time(self.point.time_ms)
-        keys.store.add(self._snapshot_keys(shard, is_needed))
         for commands in self._commands(shard):
             for command in commands:
                 database, name, argv = command
                 if at := only_key(name):
                     # Most commands take this way, so it does no more than it must.
-                    if (database, argv[at]) in loaded and name != b"MOVE":
+                    if (database, argv[at]) in recent and name != b"MOVE":
                         run(database, argv)
                     elif is_needed(argv[at]):
                         _apply(keys, is_needed, database, argv)
@@ -107,16 +107,18 @@ class Start:
         return lambda key: (survey.is_needed(key) or key in linked) and key_slot(key) in slots
 
     def _snapshot_keys(
-        self, shard: ShardPoint, is_needed: Callable[[bytes], bool]
-    ) -> Iterator[tuple[int, bytes, int, Value]]:
-        rdb = RdbFile(self._folder / shard.stream / "aof" / BASE)
-        if self.indexes is not None:
-            self.indexes.adopt(InputFile(rdb).definitions())
-        for part in rdb.parts():
-            if isinstance(part, KeyRecord | LargeKey) and is_needed(part.key):
-                record = part.record() if isinstance(part, LargeKey) else part.record
-                self._stage.keys += 1
-                yield part.database, part.key, key_slot(part.key), from_record(record, part.expire_ms)
+        self, shard: ShardPoint, is_needed: Callable[[bytes], bool], empty: LocalServer
+    ) -> Iterator[tuple[int, bytes, int, Value | None]]:
+        aux: dict[bytes, bytes] = {}
+        try:
+            with (self._folder / shard.stream / "aof" / BASE).open("rb") as file:
+                for database, key, value in empty.read_snapshot(file, is_needed, aux):
+                    self._stage.keys += 1
+                    yield database, key, key_slot(key), value
+        except CorruptFile as error:
+            raise AdminError(f"cannot read the snapshot of {shard.address}: {error}") from error
+        if self.indexes is not None and AUX_FIELD in aux:
+            self.indexes.adopt(Definitions.decode(aux[AUX_FIELD]))
 
     def _commands(self, shard: ShardPoint) -> Iterator[Iterable[Command]]:
         """Yields those of each chunk."""

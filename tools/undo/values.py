@@ -5,17 +5,15 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from starling.cluster.store.digest import registers_or_string
+from starling.cluster.store.dump import restore
+from starling.cluster.store.values.expiring_hash import ExpiringHash
+from starling.cluster.store.values.hash import Hash
+from starling.cluster.store.values.list import List
+from starling.cluster.store.values.set import Set
+from starling.cluster.store.values.sorted_set import SortedSet
+from starling.cluster.store.values.stream import Stream
 from starling.protocol.rdb.decode import parse_payload
-from starling.protocol.rdb.encode import dump_payload
-from starling.protocol.rdb.records import (
-    HashRecord,
-    ListRecord,
-    Record,
-    SetRecord,
-    SortedSetRecord,
-    StreamRecord,
-)
-from starling.tools.lib.bulk.writing import values
+from starling.protocol.rdb.records import Record, StreamRecord
 
 
 class Value(NamedTuple):
@@ -28,12 +26,6 @@ class Value(NamedTuple):
 
     def record(self) -> Record:
         return self.data if self.is_string else parse_payload(self.data, checksum=False)
-
-
-def from_record(record: Record, expire_ms: int) -> Value:
-    if type(record) is bytes:
-        return Value(record, expire_ms, len(record), is_string=True)
-    return Value(dump_payload(record, compress=False), expire_ms, values.weight(record))
 
 
 def have_same_content(one: Value | None, other: Value | None, now_ms: int) -> bool:
@@ -52,23 +44,28 @@ def are_equal(one: Value | None, other: Value | None, now_ms: int, slack_ms: int
 
 
 def _content(value: Value | None, now_ms: int) -> object:
-    match record := None if value is None else value.record():
-        case None:
-            return None
-        case bytes():
-            return registers_or_string(record)
-        case ListRecord(items):
-            return [*items]
-        case SetRecord(members):
-            return {*members}
-        case SortedSetRecord(members):
-            return dict(members)
-        case HashRecord():
-            record = values.without_expired_fields(record, now_ms) if record.expiries else record
-            return (dict(record.fields), dict(record.expiries or {})) if record.fields else None
-        case StreamRecord():
-            return _stream_content(record)
-    return record.value_type().name, record.value_type().digest(record)
+    """The server's own types read a payload several times as fast as records do."""
+    if value is None:
+        return None
+    match held := value.data if value.is_string else restore(value.data, checksum=False, repairs=True):
+        case bytes() | bytearray():
+            return registers_or_string(held)
+        case List():
+            return [*held]
+        case Set():
+            return {*held}
+        case SortedSet():
+            return dict(iter(held))
+        case Hash():
+            expiries = {}
+            if isinstance(held, ExpiringHash):
+                held.purge(now_ms)
+                expiries = dict(held.expiries)
+            flat = held.flat()
+            return (dict(zip(flat[::2], flat[1::2], strict=True)), expiries) if flat else None
+        case Stream():
+            return _stream_content(held.record())
+    return held.value_type().name, held.value_type().digest(held)
 
 
 def _stream_content(stream: StreamRecord) -> object:

@@ -16,18 +16,21 @@ _BYTES_MAX = 256 << 20
 class Workspace:
     """`actual` has each loaded key, and `wanted` only those that differ.
 
-    The store is current only after save(). Call make_room() between two writes, to bound the memory.
+    The store is current only after save(). To bound the memory, call make_room() after each chunk.
     """
 
     def __init__(self, store: KeyStore, state: NodeState) -> None:
         self.store = store
         self.actual, self.wanted = LocalServer(state), LocalServer(state)
         self.loaded: dict[tuple[int, bytes], Row] = {}
+        self.recent: dict[tuple[int, bytes], Row] = {}
+        """The keys that were opened at the current time, and may be written again without open()."""
         self._changed: dict[int, Row] = {}
         self._bytes = self._largest_bytes = 0
 
     def set_time(self, time_ms: int) -> None:
         self.actual.clock.now_ms = self.wanted.clock.now_ms = time_ms
+        self.recent.clear()
 
     def open(self, database: int, key: bytes, found: Row | None = None) -> Row:
         """Returns the row of a key that is about to be written. `found` saves the search for it."""
@@ -39,7 +42,7 @@ class Workspace:
                     server.put(database, key, value)
                     self._bytes += value.weight
                     self._largest_bytes = max(self._largest_bytes, value.weight)
-        self._changed[row.id] = row
+        self._changed[row.id] = self.recent[database, key] = row
         return row
 
     def diverge(self, row: Row) -> None:
@@ -71,6 +74,7 @@ class Workspace:
             row.is_tried = False
         self.store.save(self._changed.values())
         self._changed.clear()
+        self.recent.clear()
 
     def update(self, rows: Iterable[Row]) -> None:
         """Stores rows that were read after save(), and changed outside the workspace."""

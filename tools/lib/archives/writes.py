@@ -41,6 +41,7 @@ class Writes(NamedTuple):
     shard: ShardPoint
     first: int
     writes: list[list[Command]]
+    size_bytes: int
 
     @property
     def id_prefix(self) -> str:
@@ -139,7 +140,7 @@ class StreamParser:
             raise AdminError(f"the archive has an invalid stream of {where}: {error}") from error
         first = self._count if time_ms == self._time_ms else 0
         self._time_ms, self._count = time_ms, first + len(writes)
-        return Writes(time_ms, shard, first, writes)
+        return Writes(time_ms, shard, first, writes, len(data))
 
     def _read(self) -> list[list[Command]]:
         names = self._names

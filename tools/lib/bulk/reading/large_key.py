@@ -111,15 +111,6 @@ class LargeKey:
             yield self.convert(piece)
         self._end = cursor.offset
 
-    def record(self) -> Record:
-        """Returns the whole value. Raises CorruptPayload."""
-        cursor = self._start.at(self._start.offset)
-        record = cursor.parse(partial(_value, self._kind))
-        if self.producers and isinstance(record, StreamRecord):
-            attach_producers(record, self.producers)
-        self._end = cursor.offset
-        return record
-
     def end(self) -> int:
         """Returns the file offset just past the value."""
         if not self._end:
