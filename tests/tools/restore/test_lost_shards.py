@@ -133,7 +133,7 @@ def test_an_archive_brings_a_shard_back_despite_an_interruption_and_a_failover(
         assert held(cluster.nodes) == DATA | {KEYS[0]: None}
 
 
-def test_a_whole_shard_takes_a_few_requests_and_one_epoch_per_new_owner(tmp_path, starling, count_setslots):
+def test_a_whole_shard_takes_a_few_requests(tmp_path, starling, count_setslots):
     backup, directives = tmp_path / "backup", {"appendonly": "yes", "appendfsync": "always"}
     with Cluster(tmp_path / "cluster", replicas=1, write_acks="auto", directives=directives) as cluster:
         primary = cluster.primary_of(KEYS[0])
@@ -150,7 +150,6 @@ def test_a_whole_shard_takes_a_few_requests_and_one_epoch_per_new_owner(tmp_path
         until("the keys", lambda: held(owners) == DATA)
         for node in owners:
             assert own_view(node.admin).epoch > lost_epoch and not own_view(node.admin).importing
-            assert "cluster|bumpepoch:calls=1," in node.admin.text("INFO", "commandstats")
 
 
 def run(*args):

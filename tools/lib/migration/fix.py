@@ -276,6 +276,8 @@ class _Repair:
             set_slots(cluster.client(target), moving, "IMPORTING", owner.id)
             set_slots(client, moving, "NODE", owner.id, then=("MIGRATING", target.id))
         set_slots(client, [slot for slot in slots if len(holders[slot]) < 2], "NODE", owner.id)
+        # Now that the lost nodes have no slots, this lets the owner give up a list of voters that needs them.
+        client.call("CLUSTER", "BUMPEPOCH")
         self.assigned.update(slots)
         for member in cluster.primaries:
             if member.id != owner.id:

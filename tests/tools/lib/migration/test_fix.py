@@ -246,12 +246,13 @@ def test_empty_uncovered_slot_goes_to_the_primary_with_fewest_slots(fake) -> Non
     assert sorted(len(node.slots) for node in fake.nodes.values()) == [5461, 5461, 5462]
 
 
-def test_empty_uncovered_slots_are_assigned_in_ranges_with_one_epoch_bump_each(fake) -> None:
+def test_empty_uncovered_slots_are_assigned_in_ranges_after_an_epoch_bump(fake) -> None:
     fake.nodes[1].slots, fake.nodes[1].keys = set(), {}
     fake.nodes[2].slots.clear()
     fixed(fake)
     assert [len(ranges(node.slots)) for node in fake.nodes.values()] == [1, 1, 1]
-    assert fake.sent("CLUSTER BUMPEPOCH") == [1, 2]
+    assert fake.sent("CLUSTER BUMPEPOCH") == [1, 1, 2, 2], "before and after each claim"
+    assert next(line for _, line in fake.log if re.search("SETSLOT|BUMP", line)) == "CLUSTER BUMPEPOCH"
 
 
 def test_slot_with_two_owners_goes_to_the_higher_epoch(fake) -> None:
