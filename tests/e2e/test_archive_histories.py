@@ -324,6 +324,6 @@ def test_a_target_that_was_read_before_its_source_is_refused_and_would_be_found(
     others = [each for each in after.shards if each.stream != early.stream]
     with pytest.raises(NotRestorableError, match="has not answered since its source"):
         choose_shares([*others, replace(early, reading=0)])
-    wrong = archive.mismatches(replace(after, shards=[*others, replace(early, reading=10**9)]))
+    wrong = archive.mismatches(replace(after, shards=[*others, replace(early, reading=10**9, is_stale=True)]))
     assert len(wrong) == 2
     assert all("{idle}" in each for each in wrong)
