@@ -72,6 +72,9 @@ class SkippedKeys:
             return (int(argv[2]), argv[1]) if name == b"MOVE" else (database, argv[2])
         if name == b"RESTORE":
             return (database, argv[1]) if _is_foreign(argv[3]) else None
+        # Another module may have the names of our commands, as Valkey's Bloom filters do.
+        if b"." in name and argv[1:] and (database, argv[1]) in self.names and b"FT." not in name:
+            return database, argv[1]
         is_known = name.lower() in COMMANDS or b"FT." in name
         return None if is_known or not (argv[1:] and foreign.type_of_command(name)) else (database, argv[1])
 

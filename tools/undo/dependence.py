@@ -7,7 +7,9 @@ The tables here name the commands that need less.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable
+from contextlib import suppress
 from decimal import Decimal, InvalidOperation
 from itertools import batched, takewhile
 from typing import Any
@@ -20,10 +22,17 @@ type Argv = list[bytes]
 
 _ADDITIONS = frozenset(
     b"INCR INCRBY DECR DECRBY INCRBYFLOAT APPEND HINCRBY HINCRBYFLOAT ZINCRBY LPUSH RPUSH SADD PFADD XADD "
-    b"BF.ADD BF.MADD JSON.NUMINCRBY JSON.ARRAPPEND JSON.STRAPPEND "
-    b"PEXPIREAT PERSIST HPEXPIREAT HPERSIST".split()
+    b"BF.ADD BF.MADD PEXPIREAT PERSIST HPEXPIREAT HPERSIST".split()
 )
 """These overwrite nothing, so they are right on any value that accepts them."""
+_JSON_ADDITIONS = frozenset(b"JSON.NUMINCRBY JSON.ARRAPPEND JSON.STRAPPEND".split())
+_BY_NAMES = re.compile(rb"""\$?(?:\.?[\w-]++|\[(?:"[^"]*+"|'[^']*+')\])*+\.?""").fullmatch
+"""A JSON path with an index, a wildcard or a filter may lead to another element in the wanted value."""
+_CONDITIONAL = frozenset((*b"SET HSETNX RENAMENX COPY MOVE LPUSHX RPUSHX JSON.SET".split(), *_JSON_ADDITIONS))
+"""These can do nothing without an error."""
+_FLOAT_DIGITS = 17
+_FLOAT_EXPONENT_MAX = 9
+"""A float has this many exact digits. Beside a number with a higher exponent, too few remain of a step."""
 RENAMES = (b"RENAME", b"RENAMENX", b"MOVE")
 """These carry their source over whole."""
 MOVES = (b"LMOVE", b"RPOPLPUSH")
@@ -81,6 +90,12 @@ def linked_keys(argv: Argv) -> list[bytes]:
     return [] if argv[0] in _SPLITS else [key for _, key, _ in used_keys(0, argv)]
 
 
+def unknown_result(argv: Argv, use: str) -> str:
+    """Says why the replay cannot know a key after this command, or returns ""."""
+    is_unknown = argv[0] == b"SORT" and use == "OW" and any(b"*" in each for each in argv[2:])
+    return "a SORT has computed it from keys that the undo does not know" * is_unknown
+
+
 def _zadd_options(argv: Argv) -> list[bytes]:
     return [*takewhile(_ZADD_OPTIONS.__contains__, map(bytes.upper, argv[2:]))]
 
@@ -89,53 +104,103 @@ def overwrites_nothing(name: bytes, argv: Argv) -> bool:
     if name == b"LTRIM":  # It may cap a list, or remove what the client has just read.
         start, stop = int(argv[2]), int(argv[3])
         return start == 0 <= stop or (start < 0 and stop == -1)
+    if name in _JSON_ADDITIONS:
+        return _has_stable_path(argv)
     return name in _ADDITIONS or name in _POPS or (name == b"ZADD" and b"INCR" in _zadd_options(argv))
 
 
-def has_parts(name: bytes) -> bool:
-    return name in _PARTS
+def _has_stable_path(argv: Argv) -> bool:
+    return bool(_BY_NAMES(b"".join(argv[2:3])))
+
+
+def has_parts(name: bytes, argv: Argv) -> bool:
+    return name in _PARTS and (not name.startswith(b"JSON.") or _has_stable_path(argv))
 
 
 def has_same_part(actual: LocalServer, wanted: LocalServer, database: int, argv: Argv) -> bool:
-    """LREM's elements may have other positions."""
     read = _PARTS[argv[0]](argv)
     one, other = actual.run(database, read), wanted.run(database, read)
-    is_count = argv[0] == b"LREM" and type(one) is type(other) is list
-    return len(one) == len(other) if is_count else bool(one == other)
+    if argv[0] == b"LREM" and type(one) is type(other) is list:
+        return len(one) == len(other)  # The elements may have other positions.
+    if argv[0] == b"HSET" and one == other:  # HSETEX KEEPTTL comes as HSET, and then the actual TTLs.
+        one, other = (each.field_expiries(database, argv[1], read[2:]) for each in (actual, wanted))
+    return bool(one == other)
+
+
+def keeps_expiry(actual: LocalServer, database: int, argv: Argv) -> bool:
+    """Some commands that keep a TTL come as a SET with its time."""
+    options = [*map(bytes.upper, argv[3:])] if argv[0] == b"SET" else []
+    if options[:1] == [b"PXAT"]:
+        return int(options[1]) == actual.expire_ms(database, argv[1])
+    return b"KEEPTTL" in options
 
 
 def run_on_both(actual: LocalServer, wanted: LocalServer, database: int, name: bytes, argv: Argv) -> bool:
-    """Runs a good command. Returns False if it fails on the wanted value, or lacks an element there."""
+    """Runs a good command. Returns False if it cannot do the same to the wanted value."""
     if name in _POPS:
         return _pop(actual, wanted, database, argv)
-    if name in (b"INCRBYFLOAT", b"HINCRBYFLOAT"):
-        repeated = _float_increment(actual, database, name, argv)
-    elif name == b"XADD":
-        repeated = _stream_addition(actual, database, argv)
-    else:
-        actual.run(database, [*(repeated := argv)])
-    return type(wanted.run(database, repeated)) is not ErrorReply
+    repeated = _REPEATS.get(name, _as_it_is)(actual, database, name, argv)
+    changes = wanted.server.dirty
+    if repeated and type(wanted.run(database, repeated)) is ErrorReply:
+        return False
+    return name not in _CONDITIONAL or wanted.server.dirty != changes
+
+
+def _as_it_is(actual: LocalServer, database: int, _name: bytes, argv: Argv) -> Argv:
+    actual.run(database, [*argv])
+    return argv
+
+
+def _set(actual: LocalServer, database: int, _name: bytes, argv: Argv) -> Argv:
+    repeated = [*argv[:3], b"KEEPTTL"] if keeps_expiry(actual, database, argv) else argv
+    actual.run(database, argv)
+    return repeated
+
+
+def _field_expiry(actual: LocalServer, database: int, _name: bytes, argv: Argv) -> Argv:
+    """After HINCRBYFLOAT, the stream repeats the actual TTL, which may be a bad one."""
+    is_repeated = actual.field_expiries(database, argv[1], argv[-1:]) == [int(argv[2])] and argv[-2] == b"1"
+    actual.run(database, argv)
+    return [] if is_repeated else argv
 
 
 def _float_increment(actual: LocalServer, database: int, name: bytes, argv: Argv) -> Argv:
-    """The stream has only the result."""
+    """The stream has only the result. The step is rounded, so that it has no error of the bad value."""
     read, at = (b"GET", 2) if name == b"INCRBYFLOAT" else (b"HGET", 3)
     before = actual.run(database, [read, *argv[1:at]]) or b"0"
+    (expire_ms,) = actual.field_expiries(database, argv[1], argv[2:3])
     actual.run(database, argv)
-    try:
-        step = Decimal(argv[at].decode("latin-1")) - Decimal(bytes(before).decode("latin-1"))
-    except InvalidOperation:
-        step = Decimal("nan")
-    return [name, *argv[1:at], str(step).encode()]
+    if expire_ms and name == b"HINCRBYFLOAT":
+        actual.run(database, [b"HPEXPIREAT", argv[1], b"%d" % expire_ms, b"FIELDS", b"1", argv[2]])
+    step = Decimal("nan")
+    with suppress(InvalidOperation):
+        old, new = (Decimal(bytes(each).decode("latin-1")) for each in (before, argv[at]))
+        if (exponent := max(old.adjusted(), new.adjusted(), 0)) <= _FLOAT_EXPONENT_MAX:
+            step = round(new - old, _FLOAT_DIGITS - exponent)
+    return [name, *argv[1:at], f"{step:f}".encode()]
 
 
-def _stream_addition(actual: LocalServer, database: int, argv: Argv) -> Argv:
-    """The stream turns `MAXLEN ~ 1000` into the actual length. That must not cut a longer wanted value."""
+def _stream_addition(actual: LocalServer, database: int, _name: bytes, argv: Argv) -> Argv:
+    """The stream turns `MAXLEN ~ 1000` into `MAXLEN =` and the actual length, and likewise for MINID. If that
+    has removed nothing, it must not cut a longer wanted value.
+    """
     length = actual.run(database, [b"XLEN", argv[1]])
-    id_ = actual.run(database, [*argv])
-    if id_ in argv[2:] and actual.run(database, [b"XLEN", argv[1]]) > length:
-        return [*argv[:2], *argv[argv.index(id_, 2) :]]
-    return argv
+    actual.run(database, [*argv])
+    at = 2 + (argv[2].upper() == b"NOMKSTREAM")
+    if argv[at + 1] != b"=" or argv[at].upper() not in (b"MAXLEN", b"MINID"):
+        return argv
+    end = at + 3 + 2 * (argv[at + 3].upper() == b"LIMIT")
+    return [*argv[:at], *argv[end:]] if actual.run(database, [b"XLEN", argv[1]]) > length else argv
+
+
+_REPEATS: dict[bytes, Callable[[LocalServer, int, bytes, Argv], Argv]] = {
+    b"SET": _set,
+    b"HPEXPIREAT": _field_expiry,
+    b"INCRBYFLOAT": _float_increment,
+    b"HINCRBYFLOAT": _float_increment,
+    b"XADD": _stream_addition,
+}
+"""Each runs a command on the actual value, and returns any command that does the same to the wanted one."""
 
 
 def _pop(actual: LocalServer, wanted: LocalServer, database: int, argv: Argv) -> bool:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 
 
 class Groups[T]:
@@ -23,10 +23,10 @@ class Groups[T]:
     def of(self, item: T) -> list[T]:
         return self._members.get(item) or [item]
 
-    def join(self, items: Iterable[T]) -> None:
-        groups = {group[0]: group for group in map(self.of, items)}
-        if len(groups) > 1:
-            *smaller, largest = sorted(groups.values(), key=len)
+    def join(self, items: Sequence[T]) -> None:
+        """An item that is given twice becomes a group by itself."""
+        if len(items) > 1:
+            *smaller, largest = sorted({group[0]: group for group in map(self.of, items)}.values(), key=len)
             self._members[largest[0]] = largest
             for group in smaller:
                 largest += group

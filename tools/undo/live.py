@@ -23,6 +23,7 @@ from starling.tools.lib.bulk.writing.router import Request, Router
 from starling.tools.lib.bulk.writing.target import Target
 from starling.tools.lib.bulk.writing.values import EXPIRY_SLACK_MS, MISSING
 from starling.tools.lib.client.connection import ServerError, checked
+from starling.tools.undo import notes
 from starling.tools.undo.key_list import Action
 from starling.tools.undo.plan import Unit
 from starling.tools.undo.store import Row, expiry_and_weight
@@ -30,8 +31,9 @@ from starling.tools.undo.values import Value, are_equal
 from starling.tools.undo.workspace import Workspace
 
 COMMANDS = ("DUMP", "PEXPIRETIME", "EVAL", "SET", "RESTORE", "UNLINK", "RENAME")
-_SCRIPT = b"""
-local selected, writes, at = ARGV[1], {}, 1
+_SCRIPT = (
+    b"""
+local selected, keys, at = ARGV[2], {}, 2
 local function use(database)
     if database ~= selected then redis.call('SELECT', database) end
     selected = database
@@ -39,19 +41,34 @@ end
 while at < #ARGV do
     local key, guard, write = ARGV[at + 1], ARGV[at + 2], {unpack(ARGV, at + 4, at + 3 + ARGV[at + 3])}
     use(ARGV[at])
-    local expiry = string.format('%.0f', redis.call('PEXPIRETIME', key))
-    if guard ~= '' and redis.sha1hex((redis.call('DUMP', key) or '') .. expiry) ~= guard then return false end
+    local old, expiry = redis.call('DUMP', key), string.format('%%.0f', redis.call('PEXPIRETIME', key))
+    if guard ~= '' and redis.sha1hex((old or '') .. expiry) ~= guard then return false end
     if write[2] ~= key and redis.call('PEXPIRETIME', write[2]) == -2 then return false end
-    writes[#writes + 1] = {selected, write}
+    keys[#keys + 1] = {selected, key, write, old, expiry == '-1' and 0 or expiry}
     at = at + 4 + #write
 end
-for _, each in ipairs(writes) do
+use(keys[1][1])
+redis.call('%b', keys[1][2], ARGV[1])
+for count, each in ipairs(keys) do
     use(each[1])
-    redis.call(unpack(each[2]))
+    local reply = redis.pcall(unpack(each[3]))
+    if type(reply) == 'table' and reply.err then
+        for back = 1, count do
+            local database, key, _, old, expiry = unpack(keys[back])
+            use(database)
+            redis.call('UNLINK', key)
+            if old then redis.call('RESTORE', key, expiry, old, 'ABSTTL') end
+        end
+        return reply
+    end
 end
 return 1
 """
-"""Each key has its database, name and guard, and then the length and the arguments of its write."""
+    % UNDO_SET
+)
+"""It takes the note. Then each key has its database, name and guard, and the length and arguments of its
+write. If a write fails, the keys get their old values back.
+"""
 _BATCH_BYTES = 2 << 20
 
 
@@ -112,7 +129,8 @@ class LiveKeys:
 
     def _request(self, unit: Unit, guards: dict[int, bytes], *, in_pieces: bool) -> Request:
         writes = [self._write_of(row, in_pieces=in_pieces) for row in unit]
-        if len(unit) == 1 and guards[unit[0].id] == _ABSENT:  # After a flush, most keys need no script.
+        skipped = unit[0].skipped
+        if len(unit) == 1 and guards[unit[0].id] == _ABSENT and notes.is_only_flush(skipped):
             if writes[0][0] == UNDO_SET:
                 return *writes[0], b"NX"
             if writes[0][0] == UNDO_RESTORE:
@@ -124,7 +142,7 @@ class LiveKeys:
             for row, write in zip(unit, writes, strict=True)
             for each in (row.database, row.key, guards[row.id], len(write), *write)
         )
-        return b"EVAL", _SCRIPT, len(keys), *keys, *arguments
+        return b"EVAL", _SCRIPT, len(keys), *keys, notes.encode(skipped), *arguments
 
     def _write_of(self, row: Row, *, in_pieces: bool) -> Request:
         value = self._keys.store.read(row.wanted)
@@ -145,9 +163,9 @@ class LiveKeys:
     def _finish(self, unit: Unit, reply: object) -> bool:
         """Returns False if a guard has failed."""
         if isinstance(reply, ServerError) and reply.code != "BUSYKEY":
-            if reply.code != "ERR" or len({row.slot for row in unit}) == 1:
+            if reply.code != "ERR":
                 raise reply
-            unit[0].reason = f"its keys are no longer on one shard: {reply.reply}"
+            unit[0].reason = f"the server has refused its write: {reply.reply}"
         elif reply is None or isinstance(reply, ServerError):
             return False
         else:

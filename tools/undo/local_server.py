@@ -127,6 +127,12 @@ class LocalServer:
         entry = self._databases[database].stored(key)
         return 0 if entry is None else expiry_of(entry)
 
+    def field_expiries(self, database: int, key: bytes, fields: list[bytes]) -> list[int]:
+        entry = self._databases[database].stored(key)
+        value = None if entry is None else value_in(entry)
+        expiries = value.expiries if type(value) is ExpiringHash else {}
+        return [expiries.get(each, 0) for each in fields]
+
     def due_fields(self, database: int, key: bytes, now_ms: int) -> dict[bytes, int]:
         """Returns the expiry of each hash field that has expired by this time."""
         entry = self._databases[database].stored(key)

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 
 from starling.tools.lib.archives.selection import CommandFilter
 from starling.tools.lib.archives.writes import OF_ALL_KEYS, UNKNOWN_DATABASE, Command, Writes, written_keys
+from starling.tools.lib.console.quoting import quoted
 
 FLUSHES = (b"FLUSHALL", b"FLUSHDB")
 _DELETIONS = (b"DEL", b"UNLINK", b"GETDEL", *FLUSHES)
@@ -32,6 +33,13 @@ class Naming:
         if self.keys is not None and (database, key) not in self.keys and database != UNKNOWN_DATABASE:
             return False
         return self.commands.matches(key)
+
+    def exclusion(self, database: int, key: bytes) -> str:
+        """Says why the undo may not change a key, or returns ""."""
+        if self.covers(database, key):
+            return ""
+        flag = "--keys" if self.commands.matches(key) else "--match"
+        return f"{flag} leaves out {quoted(key)}, which the same writes have changed"
 
     def named(self, batch: Writes, number: int, write: list[Command]) -> list[Command]:
         """Returns the commands of a write that meet the conditions."""

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from dataclasses import dataclass, field
 
 from starling.tools.lib.console.quoting import quoted
 from starling.tools.lib.console.stages import Findings
+from starling.tools.undo import notes
 from starling.tools.undo.groups import Groups
 from starling.tools.undo.key_list import Action
+from starling.tools.undo.naming import Naming
 from starling.tools.undo.store import KeyStore, Reference, Row, expiry_and_weight
 from starling.tools.undo.values import are_equal
 
@@ -29,9 +31,10 @@ class Totals:
 class Plan:
     """It reads the store, so the workspace must be saved first."""
 
-    def __init__(self, store: KeyStore, together: Groups[int], now_ms: int) -> None:
-        self._store, self._together, self._now_ms = store, together, now_ms
-        self._causes: dict[int, Row | None] = {}
+    def __init__(self, store: KeyStore, together: Groups[int], naming: Naming, now_ms: int) -> None:
+        self._store, self._together, self._naming, self._now_ms = store, together, naming, now_ms
+        self._has_all_keys = naming.has_all_keys
+        self._causes: dict[int, str] = {}
 
     def action(self, row: Row) -> Action:
         """Returns what the key needs, unless it is a conflict."""
@@ -52,7 +55,7 @@ class Plan:
         seen: set[int] = set()
         for row in self._store.pending():
             if row.id not in self._together:
-                if self._is_due(row):
+                if self._is_due(row) and not self._own_reason(row):
                     yield [row]
             elif (first := self._together.of(row.id)[0]) not in seen:
                 seen.add(first)
@@ -61,7 +64,16 @@ class Plan:
 
     def unit_of(self, id_: int) -> Unit:
         rows = self._store.by_ids(self._together.of(id_))
-        return [] if any(each.reason for each in rows) else [*filter(self._is_due, rows)]
+        unit = [] if any(map(self._own_reason, rows)) else [*filter(self._is_due, rows)]
+        if unit:
+            unit[0].skipped = notes.merged(each.skipped for each in rows)
+        return unit
+
+    def _own_reason(self, row: Row) -> str:
+        if row.reason or self._has_all_keys:
+            return row.reason
+        exclusion = self._naming.exclusion(row.database, row.key)
+        return exclusion if exclusion and self._is_due(row) else ""
 
     def lines(self, totals: Totals) -> Iterator[tuple[Action, int, bytes, str]]:
         """Yields the action, database, name and any reason of each key to list, and counts them."""
@@ -69,7 +81,7 @@ class Plan:
             action, reason = self.action(row), self._reason(row)
             if reason:
                 action = Action.CONFLICT
-                if row.reason and not totals.first_conflict:
+                if not totals.first_conflict and self._own_reason(row):
                     totals.first_conflict = f"{quoted(row.key)}: {reason}"
             elif action is Action.NONE and not row.is_affected:
                 continue
@@ -84,17 +96,17 @@ class Plan:
         """A key that this run has written is done, whatever happens to the others later."""
         if row.outcome and not row.differs:
             return ""
-        if row.reason or row.id not in self._together:
-            return row.reason
+        if (reason := self._own_reason(row)) or row.id not in self._together:
+            return reason
         members = self._together.of(row.id)
         if members[0] not in self._causes:
-            self._causes[members[0]] = _first_conflict(self._store.by_ids(members))
-        cause = self._causes[members[0]]
-        return f"it must be undone together with {quoted(cause.key)}, where {cause.reason}" if cause else ""
-
-
-def _first_conflict(rows: Iterable[Row]) -> Row | None:
-    return next((each for each in rows if each.reason), None)
+            causes = (
+                f"it must be undone together with {quoted(each.key)}, where {cause}"
+                for each in self._store.by_ids(members)
+                if (cause := self._own_reason(each))
+            )
+            self._causes[members[0]] = next(causes, "")
+        return self._causes[members[0]]
 
 
 def _weight(reference: Reference) -> int:

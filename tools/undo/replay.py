@@ -12,8 +12,8 @@ from starling.tools.lib.archiver.clock import TOLERANCE_MS
 from starling.tools.lib.archives.points import Point, ShardPoint
 from starling.tools.lib.archives.writes import OF_ALL_KEYS, UNKNOWN_DATABASE, Command, Writes, only_key
 from starling.tools.lib.bulk.writing.large_values import is_temporary
-from starling.tools.lib.console.quoting import quoted
-from starling.tools.undo import dependence
+from starling.tools.lib.console.units import first_few
+from starling.tools.undo import dependence, notes
 from starling.tools.undo.groups import Groups
 from starling.tools.undo.naming import Naming
 from starling.tools.undo.start import Start
@@ -53,6 +53,7 @@ class Replay:
         self._naming, self._survey, self._start, self._dependents = naming, survey, start, dependents
         self._keys = keys = start.workspace
         self._actual, self._wanted = keys.actual, keys.wanted
+        self._skipped_ids: set[str] = set()
         self._before: dict[str, ShardPoint] = {}
         self._time_ms, self._id_prefix, self._number = 0, "", 0
         self._is_past_bad_writes = self._lacks_keys = False
@@ -71,7 +72,7 @@ class Replay:
                 known = self._start.databases.get(batch.shard.stream, 0)
                 write[:] = [(known if at == UNKNOWN_DATABASE else at, name, argv) for at, name, argv in write]
             named = self._naming.named(batch, self._number, write) if may_be_named else []
-            if named or not is_splittable:
+            if named or not is_splittable or write[-1][1] == UNDO:
                 self._apply_write(batch.shard, write, named)
                 continue
             for command in write:
@@ -97,7 +98,7 @@ class Replay:
         """An HDEL may be an expiry."""
         return (
             name != b"HDEL"
-            and dependence.has_parts(name)
+            and dependence.has_parts(name, argv)
             and dependence.has_same_part(self._actual, self._wanted, database, argv)
         )
 
@@ -117,14 +118,24 @@ class Replay:
         store, covers = self._keys.store, self._naming.covers
         if argv[0] == b"SWAPDB":
             one, other = map(int, argv[1:3])
-            return store.skip_swap(one, other, covers) if is_bad else store.swap(one, other)
+            return store.skip_swap(one, other, self._skipping(), covers) if is_bad else store.swap(one, other)
         databases = range(shard.state.databases) if argv[0] == b"FLUSHALL" else [database]
         ends = self._before.get(shard.stream, shard), shard
         slots = {*ends[0].claim, *shard.claim, *(int(slot) for each in ends for slot in each.state.importing)}
-        if is_bad:
-            return store.skip_flush(databases, slots, None if self._naming.has_all_keys else covers)
-        reasons = {Dependents.CONFLICT: f"{DEPENDENT} {self._show(argv[0])}", Dependents.KEEP: ""}
-        return store.flush(databases, slots, reasons.get(self._dependents))
+        if is_bad or self._dependents is Dependents.DISCARD:
+            entry = self._skipping(is_flush=True)
+            return store.skip_flush(
+                databases, slots, entry, None if self._naming.has_all_keys else covers, is_bad=is_bad
+            )
+        is_kept = self._dependents is Dependents.KEEP
+        return store.flush(databases, slots, "" if is_kept else f"{DEPENDENT} {self._show(argv[0])}")
+
+    def _skipping(self, *, is_flush: bool = False) -> bytes:
+        """Records that the wanted values lack the current write. One that is not archived has no id."""
+        if not self._id_prefix:
+            return b""
+        self._skipped_ids.add(write_id := f"{self._id_prefix}{self._number}")
+        return notes.entry(write_id, is_flush=is_flush)
 
     def _apply_to_keys(self, write: list[Command], named: list[Command]) -> None:
         if not (steps := [*self._steps(write, named)]):
@@ -133,7 +144,7 @@ class Replay:
             for step in steps:
                 self._apply_steps([step], may_be_bad=self._naming.covers(step.database, step.argv[1]))
         else:
-            self._apply_steps(steps, may_be_bad=bool(named))
+            self._apply_steps(steps, may_be_bad=bool(named), undone=notes.decode(write))
 
     def _steps(self, write: list[Command], named: list[Command]) -> Iterator[_Step]:
         self._lacks_keys, named_ids = False, {*map(id, named)}
@@ -146,6 +157,9 @@ class Replay:
                 ]
                 rows = [row for row, _ in found if row]
                 self._lacks_keys |= len(rows) < len(found)
+                for row, use in found:
+                    if row:
+                        row.reason = row.reason or dependence.unknown_result(argv, use)
                 if rows:
                     uses = [use for row, use in found if row]
                     own_name = argv[0] if name == whole[0] else name
@@ -153,16 +167,18 @@ class Replay:
                     yield _Step(database, own_name, argv, rows, uses, len(rows) == len(found), is_named)
 
     def _open(self, database: int, key: bytes, *, is_own: bool = False) -> Row | None:
-        """After the last bad write, only the affected keys and those linked with them matter."""
-        keys, survey, found = self._keys, self._survey, None
-        if (database, key) not in keys.loaded:
+        """After the last bad write, only the affected keys and those linked with them matter. A key that this
+        run has written already has the value of that write.
+        """
+        keys, survey = self._keys, self._survey
+        if not (found := keys.loaded.get((database, key))):
             if not survey.is_needed(key):
                 return None
             found = keys.store.find(database, key)
-            if is_own and found and found.outcome:
-                return None
             if self._is_past_bad_writes and not ((found and found.is_affected) or survey.is_linked(key)):
                 return None
+        if is_own and found and found.outcome:
+            return None
         row = keys.open(database, key, found)
         if row.differs:
             self._expire_wanted(row)
@@ -179,7 +195,7 @@ class Replay:
         ):
             self._wanted.run(row.database, [b"HDEL", row.key, *(field for field, _ in only_here)])
 
-    def _apply_steps(self, steps: list[_Step], *, may_be_bad: bool) -> None:
+    def _apply_steps(self, steps: list[_Step], *, may_be_bad: bool, undone: list[str] | None = None) -> None:
         """An expiry is no write of a client. It comes as a deletion, before the write that has found it."""
         if not may_be_bad and not any(
             row.differs or step.name == UNDO for step in steps for row in step.rows
@@ -194,10 +210,9 @@ class Replay:
         )
         self.expirations += (count - len(steps)) * may_be_bad
         if may_be_bad and (len(steps) == count or any(step.is_named for step in steps)):
-            self._skip(steps, self._left_out(steps))
+            self._skip(steps)
         elif steps and steps[-1].name == UNDO:
-            for step in steps:
-                self._apply_undo(step)
+            self._apply_undo(steps, undone)
         else:
             self._apply_good(steps)
 
@@ -218,20 +233,14 @@ class Replay:
         self._actual.run(step.database, step.argv)
         return True
 
-    def _left_out(self, steps: list[_Step]) -> str:
-        for row in _written(steps):
-            if not self._naming.covers(row.database, row.key):
-                flag = "--keys" if self._naming.commands.matches(row.key) else "--match"
-                return f"{flag} leaves out {quoted(row.key)}, which the write {self._show(b'')} changes too"
-        return ""
-
-    def _skip(self, steps: list[_Step], reason: str = "") -> None:
+    def _skip(self, steps: list[_Step]) -> None:
         """Applies a write to the actual values alone. Its keys must then be undone together."""
-        rows = _written(steps)
-        for row in rows:
+        rows, entry = {row.id: row for row in _written(steps)}, self._skipping()
+        for row in rows.values():
             self._keys.diverge(row)
-            row.is_affected, row.reason = True, row.reason or reason
-        self.together.join(row.id for row in rows)
+            row.is_affected = True
+            row.skipped += entry
+        self.together.join([*rows])
         for step in steps:
             self._run_shared(step)
 
@@ -255,28 +264,38 @@ class Replay:
                     f"the write {self._show(step.name)} links it with another key. Run the undo again"
                 )
 
-    def _apply_undo(self, step: _Step) -> None:
-        """An earlier undo has either done this one's work, or computed its write from the bad value."""
-        row = step.rows[-1]
-        if not row.is_affected or row.outcome:
-            self._run_shared(step)
-            self._keys.converge(row)
+    def _apply_undo(self, steps: list[_Step], ids: list[str] | None) -> None:
+        """An earlier undo of some of the same writes is no part of the wanted values. One of other writes
+        has computed its values from the bad ones.
+        """
+        rows = _written(steps)
+        if ids is None:
+            foreign = [] if all(notes.has_flush(row.skipped) for row in rows) else ["a flush"]
+        else:
+            foreign = [each for each in ids if each not in self._skipped_ids]
+        if not foreign:
+            self._skip(steps)
+            for row in rows:
+                if self._keys.is_settled(row) and not row.differs:
+                    row.reason = ""
             return
-        self._keys.diverge(row)
-        self._run_shared(step)
-        if self._keys.is_settled(row) and not row.differs:
-            row.reason = ""
-        elif self._dependents is not Dependents.DISCARD:
-            self._depends(row, step.name)
+        for row in rows:
+            if not (row.reason or (self._keys.is_settled(row) and not row.differs)):
+                row.reason = f"an earlier undo has taken back {first_few(foreign, _SHOWN_MAX)}. Name that too"
+            self._keys.converge(row)
+        for step in steps:
+            self._run_shared(step)
 
     def _apply_good(self, steps: list[_Step]) -> None:
         dependent = [(step, row) for step in steps for row in self._overwritten(step)]
         if dependent and self._dependents is Dependents.DISCARD and not self._lacks_keys:
             self.discarded += 1
-            self._skip(steps, self._left_out(steps))
+            self._skip(steps)
             return
         for step, row in dependent:
-            is_overwrite = dependence.has_parts(step.name) or step.uses[step.rows.index(row)] == "OW"
+            is_overwrite = (
+                dependence.has_parts(step.name, step.argv) or step.uses[step.rows.index(row)] == "OW"
+            )
             if not (is_overwrite and self._dependents is Dependents.KEEP):
                 self._depends(row, step.name)
         for step in steps:
@@ -289,7 +308,7 @@ class Replay:
         for row, use in zip(step.rows, step.uses, strict=True):
             if not row.differs or use == "RO" or (use == "RW" and step.name in dependence.RENAMES):
                 continue
-            if dependence.has_parts(step.name):
+            if dependence.has_parts(step.name, step.argv):
                 if not dependence.has_same_part(self._actual, self._wanted, step.database, step.argv):
                     yield row
             elif row.reason.endswith("...") or not self._keys.is_settled(row):
@@ -302,7 +321,7 @@ class Replay:
             self._run_shared(step)
             return
         sources = [row for row, use in zip(rows, step.uses, strict=True) if row.differs and use != "OW"]
-        if not sources and b"KEEPTTL" not in map(bytes.upper, step.argv[3:]):
+        if not (sources or dependence.keeps_expiry(self._actual, step.database, step.argv)):
             self._run_shared(step)
             for row in rows:
                 self._keys.converge(row)
@@ -318,7 +337,7 @@ class Replay:
             return
         for row in (linked := [*sources, *_written([step])]):
             row.is_affected = True
-        self.together.join(row.id for row in linked)
+        self.together.join([row.id for row in linked])
 
     def _depends(self, row: Row, name: bytes) -> None:
         write = self._show(name)
@@ -329,7 +348,7 @@ class Replay:
 
     def _show(self, name: bytes) -> str:
         write = f"{self._id_prefix}{self._number}" if self._id_prefix else "made during the undo"
-        return f"{write} ({name.decode('latin-1')})" if name else write
+        return f"{write} ({name.decode('latin-1')})"
 
 
 def _written(steps: list[_Step]) -> list[Row]:

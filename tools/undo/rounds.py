@@ -43,8 +43,9 @@ class Rounds:
         rounds = 0
         while self._live.write(self._explained(self._new_plan().units()), in_pieces=not rounds):
             rounds += 1
-            is_current = self._follower.catch_up()
-            if not is_current or rounds == (_LIVE_ROUNDS if self._follower.is_live else _ARCHIVE_ROUNDS):
+            if not self._follower.catch_up() or rounds == (
+                _LIVE_ROUNDS if self._follower.is_live else _ARCHIVE_ROUNDS
+            ):
                 break
         else:
             return
@@ -60,7 +61,7 @@ class Rounds:
         for unit in units:
             if not all(row.is_tried for row in unit):
                 yield unit
-            elif self._overwrites:
+            elif self._overwrites and self._follower.is_current:
                 self._live.write([unit], is_guarded=False)
             else:
                 self._give_up(unit, _UNEXPLAINED)

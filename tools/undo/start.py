@@ -23,7 +23,7 @@ from starling.tools.lib.console.output import out
 from starling.tools.lib.console.stages import Stage
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.files.temporary import temporary_space
-from starling.tools.undo.dependence import linked_keys, split, used_keys
+from starling.tools.undo.dependence import linked_keys, split, unknown_result, used_keys
 from starling.tools.undo.groups import Groups
 from starling.tools.undo.indexes import Indexes
 from starling.tools.undo.local_server import LocalServer
@@ -133,8 +133,9 @@ class Start:
 def _apply(keys: Workspace, is_needed: Callable[[bytes], bool], database: int, whole: list[bytes]) -> None:
     for argv in split(whole):
         if (used := used_keys(database, argv)) and is_needed(used[0][1]):
-            for index, key, _ in used:
-                keys.open(index, key)
+            for index, key, use in used:
+                row = keys.open(index, key)
+                row.reason = row.reason or unknown_result(argv, use)
             keys.actual.run(database, argv)
 
 
@@ -145,4 +146,4 @@ def _apply_to_all(
     if argv[0] == b"SWAPDB":
         keys.store.swap(int(argv[1]), int(argv[2]))
     else:
-        keys.store.flush(range(shard.state.databases) if argv[0] == b"FLUSHALL" else [database], slots, "")
+        keys.store.flush(range(shard.state.databases) if argv[0] == b"FLUSHALL" else [database], slots)

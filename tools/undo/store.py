@@ -20,17 +20,18 @@ from starling.tools.undo.values import Value
 
 type Reference = bytes | None
 """Where a value is in the file, with its other fields. None stands for a missing key."""
+type Covers = Callable[[int, bytes], bool]
 
 _REFERENCE = Struct("<qqqq?")
 _CACHE_BYTES = 48 << 20
 _ROWS_PER_QUERY = 4000
-_COLUMNS = "id, db, key, slot, actual, wanted, is_affected, differs, is_tried, outcome, reason"
+_COLUMNS = "id, db, key, slot, actual, wanted, is_affected, differs, is_tried, outcome, reason, skipped"
 _PENDING = "differs AND reason = ''"
 _SCHEMA = f"""
 PRAGMA journal_mode = OFF;
 PRAGMA cache_size = -{_CACHE_BYTES >> 10};
 CREATE TABLE keys (id INTEGER PRIMARY KEY, db, key, slot, actual, wanted, is_affected DEFAULT 0,
-    differs DEFAULT 0, is_tried DEFAULT 0, outcome DEFAULT '', reason DEFAULT '');
+    differs DEFAULT 0, is_tried DEFAULT 0, outcome DEFAULT '', reason DEFAULT '', skipped DEFAULT x'');
 CREATE UNIQUE INDEX by_name ON keys (db, key);
 CREATE INDEX pending ON keys (id) WHERE {_PENDING};
 CREATE TABLE scope (slot INTEGER PRIMARY KEY);
@@ -55,6 +56,8 @@ class Row:
     """What this run has done to the live key."""
     reason: str = ""
     """Why the key is a conflict."""
+    skipped: bytes | bytearray = b""
+    """The writes that only the actual value has, as in notes.py."""
 
     def columns(self) -> tuple[object, ...]:
         flags = self.is_affected, self.differs, self.is_tried
@@ -68,6 +71,7 @@ class Row:
             *flags,
             self.outcome,
             self.reason,
+            self.skipped,
         )
 
 
@@ -140,7 +144,7 @@ class KeyStore:
         return [Row(*found) for each in ids for found in self._sql.execute(query, [each])]
 
     def save(self, rows: Iterable[Row]) -> None:
-        self._sql.executemany(f"REPLACE INTO keys VALUES ({'?, ' * 10}?)", map(Row.columns, rows))
+        self._sql.executemany(f"REPLACE INTO keys VALUES ({'?, ' * 11}?)", map(Row.columns, rows))
 
     def remove_missing(self) -> None:
         self._sql.execute("DELETE FROM keys WHERE actual IS NULL")
@@ -153,7 +157,7 @@ class KeyStore:
         return self._rows(_PENDING)
 
     def listed(self) -> Iterator[Row]:
-        return self._rows("(is_affected OR differs OR reason != '')")
+        return self._rows("(is_affected OR differs)")
 
     def _rows(self, condition: str) -> Iterator[Row]:
         """Rows may be saved meanwhile."""
@@ -162,30 +166,40 @@ class KeyStore:
             yield from starmap(Row, found)
             after = found[-1][0]
 
-    def flush(self, databases: Sequence[int], slots: Iterable[int], reason: str | None) -> None:
-        """Applies a good flush. It makes the keys that differ conflicts, unless `reason` is "". With None,
-        those keep their wanted values instead.
-        """
-        where = self._scope(databases, slots)
-        self._sql.execute(f"UPDATE keys SET actual = NULL, is_tried = 0 WHERE {where} AND differs")
+    def flush(self, databases: Sequence[int], slots: Iterable[int], reason: str = "") -> None:
+        """Applies a good flush. With a `reason`, the keys that differ become conflicts."""
         self._sql.execute(
-            f"UPDATE keys SET reason = iif(differs AND wanted NOT NULL AND reason = '', ?1, reason), "
-            f"actual = NULL, wanted = NULL, differs = 0 WHERE {where} AND (?1 NOT NULL OR NOT differs) "
-            "AND (wanted NOT NULL OR differs)",
+            "UPDATE keys SET "
+            "reason = iif(is_affected AND differs AND wanted NOT NULL AND reason = '', ?, reason), "
+            "actual = NULL, wanted = NULL, differs = 0, skipped = x'' "
+            f"WHERE {self._scope(databases, slots)} AND (wanted NOT NULL OR differs OR is_affected)",
             [reason],
         )
 
     def skip_flush(
-        self, databases: Sequence[int], slots: Iterable[int], covers: Callable[[int, bytes], bool] | None
+        self,
+        databases: Sequence[int],
+        slots: Iterable[int],
+        entry: bytes,
+        covers: Covers | None,
+        *,
+        is_bad: bool,
     ) -> None:
-        """Applies a bad flush to the actual values, and to the wanted ones that `covers` leaves out."""
+        """Applies a flush to the actual values, and to the wanted ones that `covers` leaves out. One that is
+        not bad, but discarded, is skipped only for the keys that differ already.
+        """
         where = f"{self._scope(databases, slots)} AND actual NOT NULL"
+        emptying = f"UPDATE keys SET actual = NULL, wanted = NULL, differs = 0 WHERE {where} AND NOT"
         if covers is not None:
             self._sql.create_function("covers", 2, covers)
-            self._sql.execute(
-                f"UPDATE keys SET actual = NULL, wanted = NULL WHERE {where} AND NOT covers(db, key)"
-            )
-        self._sql.execute(f"UPDATE keys SET actual = NULL, is_affected = 1, differs = 1 WHERE {where}")
+            self._sql.execute(f"{emptying} covers(db, key)")
+        if not is_bad:
+            self._sql.execute(f"{emptying} differs")
+        self._sql.execute(
+            "UPDATE keys SET actual = NULL, is_affected = 1, differs = 1, is_tried = 0, "
+            f"skipped = CAST(skipped || ? AS BLOB) WHERE {where}",
+            [entry],
+        )
 
     def _scope(self, databases: Sequence[int], slots: Iterable[int]) -> str:
         self._sql.execute("DELETE FROM scope")
@@ -199,7 +213,7 @@ class KeyStore:
         self._sql.execute("UPDATE keys SET db = -1 - (?1 + ?2 - db) WHERE db IN (?1, ?2)", (one, other))
         self._sql.execute("UPDATE keys SET db = -1 - db WHERE db < 0")
 
-    def skip_swap(self, one: int, other: int, covers: Callable[[int, bytes], bool]) -> None:
+    def skip_swap(self, one: int, other: int, entry: bytes, covers: Covers) -> None:
         """Applies a bad SWAPDB to the actual values, and to the wanted ones that `covers` leaves out."""
         names = self._sql.execute("SELECT key FROM keys WHERE db IN (?, ?) GROUP BY +key", (one, other))
         for (key,) in names if one != other else ():
@@ -208,4 +222,5 @@ class KeyStore:
             for row in rows:
                 row.is_affected = row.differs = covers(row.database, key)
                 row.wanted = row.wanted if row.differs else row.actual
+                row.skipped = bytes(row.skipped) + entry
             self.save(rows)

@@ -92,10 +92,10 @@ class Survey:
     def _add(self, batch: Writes) -> None:
         for number, write in enumerate(batch.writes, batch.first):
             for _, _, argv in write:
-                if not only_key(argv[0]):
+                if not only_key(argv[0]) or argv[0] == b"MOVE":
                     self._links.join(linked_keys(argv))
             if self._links_writes:
-                self._links.join(key for _, _, argv in write for key in written_keys(argv))
+                self._links.join([key for _, _, argv in write for key in written_keys(argv)])
             if not (named := self._naming.named(batch, number, write)):
                 continue
             self._note_time(batch.time_ms)

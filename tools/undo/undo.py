@@ -161,7 +161,7 @@ class Undo:
 
     def _plan(self) -> Plan:
         self._keys.save()
-        return Plan(self._keys.store, self._replay.together, self._target.now_ms())
+        return Plan(self._keys.store, self._replay.together, self._options.naming, self._target.now_ms())
 
     def _list(self) -> Totals:
         write_list(self._path, self._plan().lines(totals := Totals()))

@@ -36,7 +36,7 @@ class Workspace:
         """Returns the row of a key that is about to be written. `found` saves the search for it."""
         if (row := self.loaded.get((database, key))) is None:
             row = found or self.store.find(database, key) or self.store.new_row(database, key)
-            self.loaded[database, key] = row
+            self.loaded[database, key], row.skipped = row, bytearray(row.skipped)
             for server, reference in ((self.actual, row.actual), (self.wanted, row.differs and row.wanted)):
                 if reference and (value := self.store.read(reference)):
                     server.put(database, key, value)

@@ -15,7 +15,10 @@ import redis
 
 from starling.testing import Cluster
 from starling.tools.lib.archives.catalog import now_ms
+from starling.tools.lib.errors import AdminError
 from starling.tools.undo import rounds
+from starling.tools.undo.following import Follower
+from starling.tools.undo.live import LiveKeys
 from starling.tools.undo.store import KeyStore
 from tests.support.waiting import until
 
@@ -113,7 +116,7 @@ def test_a_move_and_a_transfer_are_undone_whole(server, tmp_path):
     reasons, dependent = conflicts_in(path), server.log("--command", "SET", "--match", "b")[-1]["id"]
     assert reasons["a"] == f'it must be undone together with "b", where {reasons["b"]}'
     assert reasons["b"] == f"later writes depend on a bad one: {dependent} (SET)"
-    assert reasons["c"] == reasons["d"] and reasons["c"].startswith('--match leaves out "d"')
+    assert reasons["c"].endswith(reasons["d"]) and reasons["d"].startswith('--match leaves out "d"')
 
 
 def test_the_wallets_of_a_bad_deploy_are_right_again(cluster, starling):
@@ -182,6 +185,61 @@ def test_overwrite_discards_a_dependent_transaction_whole(server):
     client.pipeline().set("a", 560).set("b", 541).execute()
     assert "discards 1 later write" in server.run("--command", "INCRBY", "--match", "[ab]", "--overwrite")
     assert client.mget("a", "b") == [b"60", b"41"]
+
+
+def test_equal_writes_are_undone_one_run_after_the_other(server):
+    client = server.client
+    client.mset({"a": 100, "b": 0, "c": 0})
+    server.mark()
+    for target in "bc":
+        client.pipeline().decrby("a", 40).incrby(target, 40).execute()
+    first, second = (each["id"] for each in server.log("--command", "DECRBY"))
+    server.run("--id", first)
+    assert f"an earlier undo has taken back {first}" in server.run("--id", second)
+    assert client.mget(*"abc") == [b"60", b"0", b"40"]
+    server.run("--id", first, "--id", second)
+    assert client.mget(*"abc") == [b"100", b"0", b"0"]
+
+
+def test_a_key_is_followed_into_another_database(server):
+    server.client.set("m", "good")
+    server.mark()
+    server.client.append("m", "bad")
+    server.mark()
+    server.mark()
+    server.client.move("m", 1)
+    server.run("--command", "APPEND")
+    with redis.Redis(port=server.port, db=1) as other:
+        assert other.get("m") == b"good"
+
+
+def test_overwrite_loses_no_write_after_the_stream_has_broken(server, monkeypatch):
+    client, added = server.client, count()
+    server.mark()
+    client.incrby("hot", 10**9)
+
+    def broken(_):
+        raise AdminError("the stream has broken")
+
+    monkeypatch.setattr(Follower, "_drain_all", broken)
+    with repeating(lambda: (client.decr("hot"), next(added))):
+        assert "Left 1 key alone" in server.run("--command", "INCRBY", "--match", "hot", "--overwrite")
+    assert int(client.get("hot")) == 10**9 - next(added)
+
+
+def test_a_write_that_fails_leaves_all_keys_of_its_unit(server, monkeypatch):
+    client, write_of = server.client, LiveKeys._write_of
+    client.pipeline().set("a", 1, ex=600).rpush("b", 1).execute()
+    server.mark()
+    client.pipeline().decr("a").rpush("b", 2).execute()
+
+    def damaged(self, row, **options):
+        request = write_of(self, row, **options)
+        return request if row.key == b"a" else (*request[:3], b"damaged", *request[4:])
+
+    monkeypatch.setattr(LiveKeys, "_write_of", damaged)
+    assert "checksum are wrong" in server.run("--command", "DECRBY")
+    assert client.get("a") == b"0" and client.ttl("a") > 0 and client.lrange("b", 0, -1) == [b"1", b"2"]
 
 
 class Shop:

@@ -54,7 +54,7 @@ def replayed(store, before, bad, later, dependents=Dependents.CONFLICT, **naming
     keys = Workspace(store, STATE)
     survey = SimpleNamespace(is_needed=lambda _: True, is_linked=lambda _: True, last_ms=NOW_MS + STEP_MS)
     start = SimpleNamespace(workspace=keys, databases={}, indexes=None)
-    replay = Replay(Naming(survey.last_ms, survey.last_ms, **naming), survey, start, dependents)
+    replay = Replay(naming := Naming(survey.last_ms, survey.last_ms, **naming), survey, start, dependents)
     for requests in (before, bad, *later.split("|")):
         run(local, requests)
         data = b"".join(map(encode_command, local.written))
@@ -63,7 +63,7 @@ def replayed(store, before, bad, later, dependents=Dependents.CONFLICT, **naming
         local.written.clear()
         local.now_ms += STEP_MS
     keys.save()
-    values, plan = live_values(local), Plan(store, replay.together, local.now_ms)
+    values, plan = live_values(local), Plan(store, replay.together, naming, local.now_ms)
     for row in store.all():
         assert are_equal(store.read(row.actual), values.get((row.database, row.key)), local.now_ms), row
     values |= {(row.database, row.key): store.read(row.wanted) for unit in plan.units() for row in unit}
@@ -87,6 +87,13 @@ def _room(request, monkeypatch):
 
 TRANSFER = "MULTI; DECRBY a 40; INCRBY b 40; EXEC"
 FAR = 4_000_000_000_000
+ITEMS = "[1,2]"
+
+
+def undone(number, pair):
+    """Returns what an earlier undo of one write has sent."""
+    note = f"starling undo of {NOW_MS + STEP_MS}-stream-{number}"
+    return f"MULTI; sET {pair.split()[0]} '{note}'; sET {pair}; EXEC"
 
 
 @pytest.mark.parametrize(
@@ -122,7 +129,14 @@ FAR = 4_000_000_000_000
         ("MSET k a j b; MOVE j 1", "SWAPDB 0 1", "", "SET k a; SELECT 1; SET j b"),
         ("SET k 1", "INCR k", "SWAPDB 0 1", "SELECT 1; SET k 1"),
         ("SET k 1", "MULTI; FLUSHDB; SET j 1; EXEC", "INCR k", "SET k 2"),
-        ("SET k 1", "SET k 7", "INCR k | sET k 2 | INCR k", "SET k 3"),
+        ("SET k 1", "SET k 7", f"INCR k | {undone(0, 'k 2')} | INCR k", "SET k 3"),
+        ("SET k 9", "DECR k; DECR k", undone(0, "k 8"), "SET k 9"),
+        ("SET k 9", "FLUSHALL", "sET k 9 NX; INCR k", "SET k 10"),
+        ("SET w 100", "INCRBYFLOAT w 999999", "INCRBYFLOAT w -0.1", "SET w 99.9"),
+        ("HSET h a 1", f"HPEXPIREAT h {FAR} FIELDS 1 a", "HINCRBYFLOAT h a 1.5", "HSET h a 2.5"),
+        ("SET k 1", f"PEXPIREAT k {FAR}", f"SET k 2 PXAT {FAR}", "SET k 2"),
+        ("XADD x 1-1 f v", "DEL x", "XADD x MINID ~ 0 5-1 f v", "XADD x 1-1 f v; XADD x 5-1 f v"),
+        ("XADD x 1-1 f v", "DEL x", "XADD x MAXLEN 1 5-1 f v", "XADD x 5-1 f v"),
     ],
 )
 def test_later_writes_survive(before, bad, later, expected):
@@ -144,7 +158,18 @@ def test_later_writes_survive(before, bad, later, expected):
         ("RPUSH q a", "DEL q", "RPUSH q x y; LTRIM q 1 -1", "q", None, "RPUSH q a x y"),
         ("HSET k a 1", "SET k x", "APPEND k y", "k", None, "HSET k a 1"),
         ("MSET a 60 b 41", TRANSFER, "RENAME b c; SET c 1", "abc", "MSET a 60 c 1", "MSET a 60 c 41"),
-        ("SET k 1", "SET k 7", "sET k 5", "k", None, "SET k 1"),
+        (
+            f"JSON.SET j $ {ITEMS}",
+            "JSON.DEL j $[0]",
+            "JSON.NUMINCRBY j $[0] 5",
+            "j",
+            None,
+            f"JSON.SET j $ {ITEMS}",
+        ),
+        ("JSON.SET j $ {}", "JSON.SET j $.a {}", "JSON.SET j $.a.b 5", "j", None, "JSON.SET j $ {}"),
+        ("SET w 100", "SET w 1e20", "INCRBYFLOAT w -3", "w", None, "SET w 100"),
+        ("MSET a 1 b 2", "INCR a; DEL b", "RENAMENX a b", "ab", None, "MSET a 1 b 2"),
+        ("HSET h a 1", f"HPEXPIREAT h {FAR} FIELDS 1 a", "HSET h a 2", "h", "HSET h a 2", "HSET h a 1"),
     ],
 )
 def test_a_dependent_write_makes_all_keys_of_the_bad_one_conflicts(
@@ -166,6 +191,26 @@ def test_a_key_that_match_leaves_out_stops_the_whole_write():
     )
     assert conflicts.keys() == {"a", "b"} and all('--match leaves out "b"' in it for it in conflicts.values())
     assert_values(values, "MSET a 20 b 81 aa 1")
+
+
+def test_a_key_that_ends_as_it_began_need_not_match():
+    bad = "MULTI; DECR a; SET lock 1; DEL lock; EXEC"
+    values, conflicts = undo("SET a 5", bad, "", keys={(0, b"a")})
+    assert not conflicts
+    assert_values(values, "SET a 5")
+
+
+@pytest.mark.parametrize("dependents", Dependents)
+@pytest.mark.parametrize("later", [undone(7, "k 9"), "sET k 9"])
+def test_an_undo_of_other_writes_is_a_conflict_even_if_it_gives_the_same_value(later, dependents):
+    values, conflicts = undo("SET k 9", "DECR k", later, dependents)
+    assert "an earlier undo has taken back" in conflicts["k"]
+    assert_values(values, "SET k 9")
+
+
+def test_the_result_of_a_sort_by_other_keys_is_unknown():
+    _, conflicts = undo("RPUSH l 1 2; MSET w_1 9 w_2 3; SORT l BY w_* GET w_* STORE d", "DEL d", "")
+    assert "a SORT has computed it" in conflicts["d"]
 
 
 def test_only_deleted_takes_each_key_by_itself():
