@@ -132,11 +132,10 @@ def plain(files):
     """Returns the keys in a form that depends neither on their order nor on their encodings."""
     found = []
     for _, key in Inputs(files, None).all_keys():
-        record = key.record if type(key) is KeyRecord else key.record()
-        items = [*values.elements(record)]
-        found.append(
-            (key.database, key.key, key.expire_ms, sorted(items) if type(record) is SetRecord else items)
-        )
+        pieces = [key.record] if type(key) is KeyRecord else [*key.pieces()]
+        items = [item for piece in pieces for item in values.elements(piece)]
+        content = b"".join(sorted(items) if type(pieces[0]) is SetRecord else items)
+        found.append((key.database, key.key, key.expire_ms, content))
     return sorted(found)
 
 

@@ -7,11 +7,12 @@ from contextlib import suppress
 from functools import partial
 from itertools import chain
 from pathlib import Path
+from typing import Final
 
 from starling.protocol.rdb import codes, foreign, versions
-from starling.protocol.rdb.errors import CorruptFile, UnexpectedEnd
+from starling.protocol.rdb.errors import CorruptFile, UnexpectedEnd, UnsupportedKey
 from starling.protocol.rdb.file_reader import FileReader
-from starling.protocol.rdb.file_records import AuxField, FunctionLibrary, KeyRecord
+from starling.protocol.rdb.file_records import KeyRecord
 from starling.protocol.rdb.footer import CHECKSUM_BYTES
 from starling.protocol.rdb.partial_reads import Reading, arrived, can_be_large, skip_large
 from starling.protocol.rdb.source import Source
@@ -19,7 +20,7 @@ from starling.protocol.search_definitions import DEFINE
 from starling.tools.lib.archives.arrivals import CHUNK_BYTES, Chunk
 from starling.tools.lib.archives.points import ShardPoint
 from starling.tools.lib.archives.writes import StreamParser, only_key, spec_of
-from starling.tools.lib.bulk.reading.large_key import encode_length
+from starling.tools.lib.bulk.reading.large_key import LargeKey, encode_length
 from starling.tools.lib.bulk.reading.rdb_file import Part, RdbFile, UnreadableFileError
 from starling.tools.lib.files.temporary import temporary_space
 
@@ -28,6 +29,7 @@ _READ_BYTES = 64 << 10
 _WITHOUT_KEYS = (b"FUNCTION", DEFINE)
 _PACKED = frozenset((codes.SET_INTSET, codes.SET_LISTPACK, codes.HASH_LISTPACK, codes.ZSET_LISTPACK))
 _SKIPPED = b"-"
+_KEYS: Final = KeyRecord, LargeKey, UnsupportedKey
 
 
 def used_keys(shard: ShardPoint, stream: Path) -> set[bytes] | None:
@@ -128,6 +130,5 @@ class Patched(RdbFile):
         yield from self._patch.parts()
         names = self._names
         for part in super().parts():
-            is_key = type(part) is KeyRecord or not isinstance(part, AuxField | FunctionLibrary)
-            if is_key and part.key not in names:
+            if isinstance(part, _KEYS) and part.key not in names:
                 yield part
