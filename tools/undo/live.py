@@ -47,10 +47,9 @@ while at < #ARGV do
     keys[#keys + 1] = {selected, key, write, old, expiry == '-1' and 0 or expiry}
     at = at + 4 + #write
 end
-use(keys[1][1])
-redis.call('%b', keys[1][2], ARGV[1])
 for count, each in ipairs(keys) do
     use(each[1])
+    if count == 1 or not each[4] then redis.call('%b', each[2], count == 1 and ARGV[1] or '') end
     local reply = redis.pcall(unpack(each[3]))
     if type(reply) == 'table' and reply.err then
         for back = 1, count do
@@ -67,7 +66,8 @@ return 1
     % UNDO_SET
 )
 """It takes the note. Then each key has its database, name and guard, and the length and arguments of its
-write. If a write fails, the keys get their old values back.
+write. A missing key is set first, so that even its deletion is in the stream. If a write fails, the keys get
+their old values back.
 """
 _BATCH_BYTES = 2 << 20
 
@@ -171,7 +171,8 @@ class LiveKeys:
         else:
             self.written += len(unit)
             for row in unit:
-                row.outcome = str(Action.RESTORE if row.wanted else Action.DELETE)
+                action = Action.RESTORE if row.wanted else Action.DELETE
+                row.outcome = str(action if row.wanted != row.actual else row.outcome or Action.NONE)
                 row.actual, row.differs, row.is_affected = row.wanted, False, True
         return True
 

@@ -63,10 +63,15 @@ class Plan:
                     yield unit
 
     def unit_of(self, id_: int) -> Unit:
+        """The keys that stay as they are belong to it too, or a later run would not find its note."""
         rows = self._store.by_ids(self._together.of(id_))
-        unit = [] if any(map(self._own_reason, rows)) else [*filter(self._is_due, rows)]
-        if unit:
-            unit[0].skipped = notes.merged(each.skipped for each in rows)
+        due = {each.id for each in rows if self._is_due(each)}
+        if not due or any(map(self._own_reason, rows)):
+            return []
+        unit = [it for it in rows if it.id in due or self._naming.covers(it.database, it.key)]
+        for row in unit:
+            row.wanted = row.wanted if row.id in due else row.actual
+        unit[0].skipped = notes.merged(each.skipped for each in rows)
         return unit
 
     def _own_reason(self, row: Row) -> str:

@@ -266,7 +266,7 @@ class Replay:
 
     def _apply_undo(self, steps: list[_Step], ids: list[str] | None) -> None:
         """An earlier undo of some of the same writes is no part of the wanted values. One of other writes
-        has computed its values from the bad ones.
+        has computed its values with the bad ones, even if the two values are equal by now.
         """
         rows = _written(steps)
         if ids is None:
@@ -280,7 +280,7 @@ class Replay:
                     row.reason = ""
             return
         for row in rows:
-            if not (row.reason or (self._keys.is_settled(row) and not row.differs)):
+            if row.is_affected:
                 row.reason = f"an earlier undo has taken back {first_few(foreign, _SHOWN_MAX)}. Name that too"
             self._keys.converge(row)
         for step in steps:

@@ -27,6 +27,7 @@ _CACHE_BYTES = 48 << 20
 _ROWS_PER_QUERY = 4000
 _COLUMNS = "id, db, key, slot, actual, wanted, is_affected, differs, is_tried, outcome, reason, skipped"
 _PENDING = "differs AND reason = ''"
+_EMPTY = "actual = NULL, wanted = NULL, differs = 0, skipped = x''"
 _SCHEMA = f"""
 PRAGMA journal_mode = OFF;
 PRAGMA cache_size = -{_CACHE_BYTES >> 10};
@@ -171,8 +172,7 @@ class KeyStore:
         self._sql.execute(
             "UPDATE keys SET "
             "reason = iif(is_affected AND differs AND wanted NOT NULL AND reason = '', ?, reason), "
-            "actual = NULL, wanted = NULL, differs = 0, skipped = x'' "
-            f"WHERE {self._scope(databases, slots)} AND (wanted NOT NULL OR differs OR is_affected)",
+            f"{_EMPTY} WHERE {self._scope(databases, slots)} AND (wanted NOT NULL OR differs OR is_affected)",
             [reason],
         )
 
@@ -189,7 +189,7 @@ class KeyStore:
         not bad, but discarded, is skipped only for the keys that differ already.
         """
         where = f"{self._scope(databases, slots)} AND actual NOT NULL"
-        emptying = f"UPDATE keys SET actual = NULL, wanted = NULL, differs = 0 WHERE {where} AND NOT"
+        emptying = f"UPDATE keys SET {_EMPTY} WHERE {where} AND NOT"
         if covers is not None:
             self._sql.create_function("covers", 2, covers)
             self._sql.execute(f"{emptying} covers(db, key)")

@@ -201,6 +201,52 @@ def test_equal_writes_are_undone_one_run_after_the_other(server):
     assert client.mget(*"abc") == [b"100", b"0", b"0"]
 
 
+def transfer(source, target):
+    return f"MULTI; DECRBY {source} 40; INCRBY {target} 40; EXEC"
+
+
+@pytest.mark.ci_cases(6)
+@pytest.mark.parametrize(
+    ("writes", "runs"),
+    [
+        ([transfer("a", "b"), "SET b 0"], ["1", "0 --merge"]),
+        ([transfer("a", "b"), "SET b 0"], ["0 --merge", "1"]),
+        ([transfer("a", "b"), "DEL b"], ["0 --merge", "1"]),
+        ([transfer("a", "b"), transfer("b", "c"), transfer("c", "d")], ["0 1 2", "1"]),
+        (["INCRBY a 40", transfer("a", "c"), "INCRBY a 1"], ["0 2", "0 1"]),
+        (["INCRBY a 1000", "FLUSHALL"], ["1", "0 --merge"]),
+    ],
+)
+def test_a_run_leaves_the_keys_of_an_undo_of_other_writes(server, writes, runs):
+    """A run has the numbers of its bad writes, and its flags."""
+    client = server.client
+    client.mset(dict.fromkeys("abcd", 100))
+    start = server.mark()
+    for each in "; ".join(writes).split("; "):
+        client.execute_command(*each.split())
+    ids = [*{each["id"]: 0 for each in server.log("--from", start, "--match", "?")}]
+    first, second = ([f"--id={ids[int(it)]}" if it.isdigit() else it for it in each.split()] for each in runs)
+    server.run(*first)
+    before = client.mget(*"abcd")
+    assert "an earlier undo has taken back" in server.run(*second)
+    assert client.mget(*"abcd") == before
+
+
+def test_overwriting_after_one_flush_keeps_what_the_undo_of_another_has_restored(server):
+    client = server.client
+    client.mset({"k": 9, "j": 1})
+    server.mark()
+    client.flushall()
+    client.set("j", 2)
+    server.run("--last-flush")
+    client.incr("k")
+    server.mark()
+    client.flushall()
+    server.run("--last-flush")
+    server.run("--id", server.log("--command", "FLUSHALL")[0]["id"], "--overwrite")
+    assert client.get("k") == b"10"
+
+
 def test_a_key_is_followed_into_another_database(server):
     server.client.set("m", "good")
     server.mark()
