@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from itertools import groupby, pairwise, takewhile
@@ -264,7 +265,11 @@ class Catalog:
             raise
 
     def point_at(self, time_ms: int | None) -> Point:
-        """Returns the last restore point up to a time, or the newest one. Raises AdminError."""
+        """Returns the last restore point up to a time, or the newest one. Raises AdminError.
+
+        A point can have writes from between its time and its last reading. A time within that span gets the
+        point before it, which has no later write.
+        """
         while True:
             span, before = self._span_at(time_ms), self.extents
             try:
@@ -275,6 +280,9 @@ class Catalog:
                     raise
         if point.problem:  # A run of version 1 can have both kinds of points.
             raise AdminError(f"{show_time(point.time_ms)} cannot be restored: {point.problem}")
+        if time_ms is not None and point.time_ms < time_ms < max(each.read_ms for each in point.shards):
+            with suppress(AdminError):
+                return self.point_at(point.time_ms - 1)
         return point
 
     def _span_at(self, time_ms: int | None) -> Span:

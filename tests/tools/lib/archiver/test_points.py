@@ -233,3 +233,13 @@ def test_a_wrong_clock_dates_no_point_before_its_writes(skew_ms):
     clock = Clock(Now(now_ms, START_MS + now_ms + skew_ms), None)
     clock.compare([START_MS + read_ms] * 3, sent_ms)
     assert 0 <= clock.next_time_ms() - (START_MS + now_ms) <= read_ms - sent_ms
+
+
+def test_a_time_before_a_late_answer_gets_no_later_write(world):
+    world.nodes[1].delay_ms = 400
+    world.run(8, step_ms=100)
+    point = world.catalog().point_at(None)
+    for time_ms in (point.time_ms + 1, point.time_ms + 300):
+        assert (
+            max(int(re.findall(rb"\d{13}", data)[-1]) for data in world.restored(time_ms).values()) <= time_ms
+        )
