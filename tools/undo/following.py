@@ -42,7 +42,7 @@ class Follower:
     def __init__(
         self, location: Location, target: Target, access: Access, replay: Replay, point: Point
     ) -> None:
-        self.point, self.failure, self.is_current = point, "", False
+        self.point, self.failure = point, ""
         self._location, self._target, self._access, self._replay = location, target, access, replay
         self._tails: list[_Tail] = []
 
@@ -66,21 +66,20 @@ class Follower:
                 self.point = point
 
     def catch_up(self) -> bool:
-        """Sets and returns `is_current`: whether the replay has all writes that were made before the call."""
+        """Returns whether the replay has all writes that were made before the call."""
         if not self._tails:
-            self.is_current = current_point(self._location, self._target) is not None
+            is_current = current_point(self._location, self._target) is not None
             self.read_archive()
             self._connect()
             if not self._tails:
-                return self.is_current
+                return is_current
         try:
             if not self.failure:
                 self._drain_all()
         except AdminError as error:  # The archive lags, so the replay cannot go on from it.
             self.failure = str(error)
             say(f"warning: {error}")
-        self.is_current = self.is_live
-        return self.is_current
+        return self.is_live
 
     def _connect(self) -> None:
         shards = {each.stream_id: each for each in self.point.shards if not each.is_stale}

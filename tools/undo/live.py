@@ -42,7 +42,7 @@ while at < #ARGV do
     local key, guard, write = ARGV[at + 1], ARGV[at + 2], {unpack(ARGV, at + 4, at + 3 + ARGV[at + 3])}
     use(ARGV[at])
     local old, expiry = redis.call('DUMP', key), string.format('%%.0f', redis.call('PEXPIRETIME', key))
-    if guard ~= '' and redis.sha1hex((old or '') .. expiry) ~= guard then return false end
+    if redis.sha1hex((old or '') .. expiry) ~= guard then return false end
     if write[2] ~= key and redis.call('PEXPIRETIME', write[2]) == -2 then return false end
     keys[#keys + 1] = {selected, key, write, old, expiry == '-1' and 0 or expiry}
     at = at + 4 + #write
@@ -87,12 +87,12 @@ class LiveKeys:
         self._keys, self._target, self._router = keys, target, router
         self._staged: list[Row] = []
 
-    def write(self, units: Iterable[Unit], *, is_guarded: bool = True, in_pieces: bool = True) -> int:
+    def write(self, units: Iterable[Unit], *, in_pieces: bool = True) -> int:
         """Returns the number of units that a guard has stopped, whose rows it marks as tried."""
         failures = 0
         for database, batch in _batches(units):
             rows = [row for unit in batch for row in unit]
-            guards = self._guards(rows) if is_guarded else dict.fromkeys((row.id for row in rows), b"")
+            guards = self._guards(rows)
             ready = [unit for unit in batch if all(row.id in guards for row in unit)]
             for row in rows:
                 row.is_tried = True
@@ -166,6 +166,8 @@ class LiveKeys:
             if reply.code != "ERR":
                 raise reply
             unit[0].reason = f"the server has refused its write: {reply.reply}"
+            if "non local key" in reply.reply:
+                unit[0].reason = "its keys are now on several shards. Move their slots to one"
         elif reply is None or isinstance(reply, ServerError):
             return False
         else:

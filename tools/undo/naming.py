@@ -15,7 +15,7 @@ _DELETIONS = (b"DEL", b"UNLINK", b"GETDEL", *FLUSHES)
 
 @dataclass
 class Naming:
-    """A command must meet all conditions. One such command names its whole transaction or script."""
+    """A write is bad if it has one of the `ids`, or if one of its commands meets all other conditions."""
 
     from_ms: int = 0
     to_ms: int = 0
@@ -27,6 +27,19 @@ class Naming:
     @property
     def has_all_keys(self) -> bool:
         return self.keys is None and not self.commands.patterns
+
+    @property
+    def span_ms(self) -> tuple[int, int]:
+        """The earliest and latest time that a bad write can have."""
+        times_ms = [
+            *(int(each.partition("-")[0]) for each in self.ids),
+            *filter(None, (self.from_ms, self.to_ms)),
+        ]
+        return min(times_ms), max(times_ms)
+
+    def is_by_key(self, write: list[Command]) -> bool:
+        """Whether each key of a bad write is undone by itself."""
+        return self.only_deleted and all(map(_only_deletes, write))
 
     def covers(self, database: int, key: bytes) -> bool:
         """Whether --match and --keys allow the undo to change a key."""
@@ -43,11 +56,11 @@ class Naming:
 
     def named(self, batch: Writes, number: int, write: list[Command]) -> list[Command]:
         """Returns the commands of a write that meet the conditions."""
-        if not self.from_ms <= batch.time_ms <= self.to_ms:
-            return []
-        if self.ids and f"{batch.id_prefix}{number}" not in self.ids:
-            return []
-        if self.only_deleted and not all(map(_only_deletes, write)):
+        if self.ids and f"{batch.id_prefix}{number}" in self.ids:
+            return write
+        if not self.from_ms <= batch.time_ms <= self.to_ms or (
+            self.only_deleted and not self.is_by_key(write)
+        ):
             return []
         return [each for each in write if self.commands.fits(each) and self._has_listed_key(each)]
 

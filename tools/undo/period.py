@@ -6,14 +6,17 @@ import time
 
 from starling.tools.lib.archiver.connections import node_state
 from starling.tools.lib.archives.catalog import Catalog, open_catalog, show_time
-from starling.tools.lib.archives.points import Point, choose_shares, stale_slots
+from starling.tools.lib.archives.points import Drop, Point, choose_shares, stale_slots
 from starling.tools.lib.archives.selection import period
+from starling.tools.lib.archives.writes import writes_after
 from starling.tools.lib.bulk.writing.target import Target
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.nodes.retry import await_target
 from starling.tools.lib.nodes.slots import show_slots
 from starling.tools.lib.storage.locations import Location
+from starling.tools.undo.naming import FLUSHES
 
+_FLUSH_PAUSE_MS = 600_000
 _LAG_S = 7
 _POLL_S = 0.1
 
@@ -34,11 +37,33 @@ def current_point(location: Location, target: Target) -> Point | None:
 
 
 def last_flush(catalog: Catalog) -> tuple[int, int]:
-    """A flush reaches the shards one by one, and its mark covers them all."""
-    for span in catalog.spans():
-        if (drop := span.last.drop) is not None and drop.is_flush:
-            return drop.since_ms, drop.until_ms
-    raise AdminError("the archive has no flush")
+    """A flush reaches the shards one by one. So earlier marks belong to it until a shard has two."""
+    drops = (each.last.drop for each in catalog.spans())
+    marks = {each.since_ms: each for each in reversed([*drops]) if each is not None and each.is_flush}
+    if not marks:
+        raise AdminError("the archive has no flush")
+    *earlier, last = marks.values()
+    first, shards = last, _flushed_shards(catalog, last)
+    for mark in reversed(earlier):
+        if first.since_ms - mark.until_ms > _FLUSH_PAUSE_MS or shards & (
+            more := _flushed_shards(catalog, mark)
+        ):
+            break
+        first, shards = mark, shards | more
+    return first.since_ms, last.until_ms
+
+
+def _flushed_shards(catalog: Catalog, mark: Drop) -> set[str]:
+    shards: set[str] = set()
+    for point, batches in writes_after(catalog, mark.since_ms):
+        for batch in batches:
+            if batch.time_ms <= mark.until_ms and any(
+                name in FLUSHES for it in batch.writes for _, name, _ in it
+            ):
+                shards.add(batch.shard.stream)
+        if point.time_ms >= mark.until_ms:
+            break
+    return shards
 
 
 def checked_period(catalog: Catalog, from_ms: int | None, to_ms: int | None) -> tuple[int, int]:

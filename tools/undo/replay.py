@@ -22,6 +22,7 @@ from starling.tools.undo.survey import Survey
 
 DEPENDENT = "later writes depend on a bad one:"
 _SHOWN_MAX = 5
+_FILL_LISTS = (b"LPUSH", b"RPUSH", *dependence.MOVES)
 
 
 class Dependents(Enum):
@@ -84,7 +85,9 @@ class Replay:
         """Returns False unless it is a common good command. The replay must be faster than the clients."""
         if not (at := only_key(argv[0])) or name in (UNDO, b"MOVE"):
             return False
-        if (row := self._keys.recent.get((database, argv[at])) or self._open(database, argv[at])) is None:
+        if (
+            row := self._keys.recent.get((database, argv[at])) or self._open(database, argv[at], name)
+        ) is None:
             return True
         if not row.differs:
             self._actual.run(database, argv)
@@ -140,7 +143,7 @@ class Replay:
     def _apply_to_keys(self, write: list[Command], named: list[Command]) -> None:
         if not (steps := [*self._steps(write, named)]):
             return
-        if self._naming.only_deleted and named:
+        if named and self._naming.is_by_key(write):
             for step in steps:
                 self._apply_steps([step], may_be_bad=self._naming.covers(step.database, step.argv[1]))
         else:
@@ -152,7 +155,7 @@ class Replay:
             database, name, whole = command
             for argv in dependence.split(whole):
                 found = [
-                    (self._open(index, key, is_own=name == UNDO), use)
+                    (self._open(index, key, name), use)
                     for index, key, use in dependence.used_keys(database, argv)
                 ]
                 rows = [row for row, _ in found if row]
@@ -166,18 +169,18 @@ class Replay:
                     is_named = id(command) in named_ids
                     yield _Step(database, own_name, argv, rows, uses, len(rows) == len(found), is_named)
 
-    def _open(self, database: int, key: bytes, *, is_own: bool = False) -> Row | None:
-        """After the last bad write, only the affected keys and those linked with them matter. A key that this
-        run has written already has the value of that write.
+    def _open(self, database: int, key: bytes, name: bytes) -> Row | None:
+        """After the last bad write, a new key matters only if it may pass data to an affected one. Any list
+        may yet do that. A key that this run has written already has the value of that write.
         """
         keys, survey = self._keys, self._survey
         if not (found := keys.loaded.get((database, key))):
             if not survey.is_needed(key):
                 return None
             found = keys.store.find(database, key)
-            if self._is_past_bad_writes and not ((found and found.is_affected) or survey.is_linked(key)):
+            if self._is_past_bad_writes and not (found or name in _FILL_LISTS or survey.is_linked(key)):
                 return None
-        if is_own and found and found.outcome:
+        if name == UNDO and found and found.outcome:
             return None
         row = keys.open(database, key, found)
         if row.differs:
@@ -273,6 +276,7 @@ class Replay:
             foreign = [] if all(notes.has_flush(row.skipped) for row in rows) else ["a flush"]
         else:
             foreign = [each for each in ids if each not in self._skipped_ids]
+        flag = "--command FLUSHALL or FLUSHDB" if ids is None else "those writes with --id, or with --command"
         if not foreign:
             self._skip(steps)
             for row in rows:
@@ -281,7 +285,7 @@ class Replay:
             return
         for row in rows:
             if row.is_affected:
-                row.reason = f"an earlier undo has taken back {first_few(foreign, _SHOWN_MAX)}. Name that too"
+                row.reason = f"an earlier undo has taken back {first_few(foreign, _SHOWN_MAX)}. Add {flag}"
             self._keys.converge(row)
         for step in steps:
             self._run_shared(step)

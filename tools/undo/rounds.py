@@ -19,13 +19,11 @@ from starling.tools.undo.workspace import Workspace
 
 _LIVE_ROUNDS, _ARCHIVE_ROUNDS = 6, 3
 _HOLDS_MS = (HOLD_MS_MAX // 8, HOLD_MS_MAX)
-_UNEXPLAINED = "it has a value that the archive's writes do not give"
+_UNEXPLAINED = "it has had writes that the undo has not seen"
 _BUSY = "it was written during each attempt"
 
 
 class Rounds:
-    """With `overwrites`, it also replaces the keys whose values the archive does not explain."""
-
     def __init__(
         self,
         keys: Workspace,
@@ -33,11 +31,9 @@ class Rounds:
         live: LiveKeys,
         router: Router,
         new_plan: Callable[[], Plan],
-        *,
-        overwrites: bool,
     ) -> None:
         self._keys, self._follower, self._live, self._router = keys, follower, live, router
-        self._new_plan, self._overwrites = new_plan, overwrites
+        self._new_plan = new_plan
 
     def run(self) -> None:
         rounds = 0
@@ -57,12 +53,10 @@ class Rounds:
             self._give_up(unit, _BUSY)
 
     def _explained(self, units: Iterable[Unit]) -> Iterator[Unit]:
-        """A guard that has failed although the replay shows no later write will never hold."""
+        """A guard that has failed although the replay shows no later write will not hold in this run."""
         for unit in units:
             if not all(row.is_tried for row in unit):
                 yield unit
-            elif self._overwrites and self._follower.is_current:
-                self._live.write([unit], is_guarded=False)
             else:
                 self._give_up(unit, _UNEXPLAINED)
 
@@ -70,7 +64,7 @@ class Rounds:
         if failure := self._follower.failure:
             reason += f", and the undo could not follow the primaries: {failure}"
         for row in unit:
-            row.reason = reason
+            row.reason = f"{reason}. Run the undo again"
         self._keys.update(unit)
 
     def _write_while_held(self, unit: Unit) -> None:

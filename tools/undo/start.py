@@ -127,6 +127,7 @@ class Start:
             while data := file.read(CHUNK_BYTES):
                 yield chain.from_iterable(parser.parse(Chunk(self.point.time_ms, shard, offset, data)).writes)
                 offset += len(data)
+                self._stage.bytes += len(data)
         self.databases[shard.stream] = parser.database
 
 

@@ -108,8 +108,16 @@ def undo(
     """
     if not (start or command or id_ or ids or last_flush):
         raise AdminError("name the bad writes with --command, --from, --id, --ids or --last-flush")
-    if last_flush and (start or end or command or id_ or ids):
-        raise AdminError("--last-flush excludes --from, --to, --command, --id and --ids")
+    if last_flush and (start or end or command):
+        raise AdminError(
+            "--last-flush excludes --from, --to and --command. Use --command FLUSHALL with those"
+        )
+    if (end or only_deleted) and not (start or command or last_flush):
+        raise AdminError("--to and --only-deleted need --from or --command")
+    if (id_ or ids) and start and not command:
+        raise AdminError(
+            "--from would name all writes of its period besides the ids. Drop it, or add --command"
+        )
     if merge and overwrite:
         raise AdminError("--merge and --overwrite are mutually exclusive")
     run: Undo | None = None

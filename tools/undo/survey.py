@@ -48,13 +48,14 @@ class Survey:
         self._has_flush = self._has_too_many = False
         self._streams: set[str] = set()
         self._broken_ms = 0
+        first_ms, last_ms = naming.span_ms
         with Stage(out, "finding the writes") as stage:
-            for point, batches in writes_after(catalog, catalog.start_of_reading(naming.from_ms - 1).time_ms):
+            for point, batches in writes_after(catalog, catalog.start_of_reading(first_ms - 1).time_ms):
                 for batch in batches:
                     self._add(batch)
                 self._reach(point)
                 stage.detail = partial(show_progress, point)
-                if point.time_ms >= naming.to_ms and not self.counts:
+                if point.time_ms > last_ms and not self.counts:
                     break
         self.linked = self._links.around(filter(self.is_needed, self._links))
         self._keys |= self.linked
@@ -101,8 +102,8 @@ class Survey:
             self._note_time(batch.time_ms)
             self.counts.update(name for _, name, _ in named)
             self.flushes_ms.update(batch.time_ms for _, name, _ in named if name in FLUSHES)
-            if self._naming.ids:
-                self.found_ids.add(f"{batch.id_prefix}{number}")
+            if (write_id := f"{batch.id_prefix}{number}") in self._naming.ids:
+                self.found_ids.add(write_id)
             for _, name, argv in write:
                 self._keys.update(written_keys(argv))
                 self._has_flush |= name in OF_ALL_KEYS

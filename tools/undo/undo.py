@@ -135,24 +135,23 @@ class Undo:
             )
         if options.last_flush:
             naming.from_ms, naming.to_ms = period(catalog, *last_flush(catalog))
-        elif naming.ids and times_ms == (None, None):
-            own_ms = [int(each.partition("-")[0]) for each in naming.ids]
-            naming.from_ms, naming.to_ms = period(catalog, min(own_ms), max(own_ms))
-        else:
+        elif options.from_ms is not None or naming.commands.names:
             naming.from_ms, naming.to_ms = checked_period(catalog, *times_ms)
+        if naming.ids:
+            period(catalog, *naming.span_ms)  # It warns of gaps.
         return catalog
 
     def _survey(self, catalog: Catalog) -> Survey:
         naming = self._options.naming
         links_writes = self._options.dependents is Dependents.DISCARD
         survey = Survey(naming, catalog, links_writes=links_writes)
-        is_period = not (naming.commands.names or naming.ids or naming.only_deleted)
+        is_period = not (naming.commands.names or naming.only_deleted)
         if is_period and {naming.from_ms, naming.to_ms} <= survey.flushes_ms:
             say("Both times are those of flushes, so the other writes of the period stay.")
             naming.commands = CommandFilter(FLUSHES, naming.commands.patterns)
             survey = Survey(naming, catalog, links_writes=links_writes)
         if missing := sorted({*naming.ids} - survey.found_ids):
-            raise AdminError(f"no write that fits the other options has the id {first_few(missing, _SHOWN)}")
+            raise AdminError(f"the archive has no write with the id {first_few(missing, _SHOWN)}")
         if survey.counts:
             kinds = [f"{count:,} {name.decode('latin-1')}" for name, count in survey.counts.most_common()]
             times = f"from {show_time(survey.first_ms)} to {show_time(survey.last_ms)}"
@@ -194,12 +193,11 @@ class Undo:
         began_ms, histories = follower.point.time_ms, await_target(self._target.histories)
         say(f"The undo begins at {show_time(began_ms)}.")
         live = LiveKeys(self._keys, self._target, router)
-        overwrites = self._options.dependents is Dependents.DISCARD
         self.has_written = True
         try:
             with Stage(out, "undoing") as stage:
                 stage.detail = lambda: counted(live.written, "key")
-                Rounds(self._keys, follower, live, router, self._plan, overwrites=overwrites).run()
+                Rounds(self._keys, follower, live, router, self._plan).run()
         finally:
             follower.close()
             totals = self._list()
@@ -209,7 +207,7 @@ class Undo:
             say(f"Left {counted(conflicts.count, 'key')} alone: {conflicts}.")
             _explain_conflicts(totals)
         if not histories <= await_target(partial(self._target.histories, with_spares=True)):
-            say("warning: a primary has failed over. Without write acks, it may have lost some of this")
+            say("warning: a primary has failed over or restarted. Without write acks, it may have lost this")
         if restored or deleted:
             self._advise_reversal(began_ms)
 

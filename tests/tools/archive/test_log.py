@@ -15,7 +15,7 @@ from starling.tools.lib.archives.catalog import show_time
 from starling.tools.lib.archives.selection import CommandFilter, period
 from starling.tools.lib.archives.writes import written_keys
 from starling.tools.lib.errors import AdminError
-from starling.tools.undo.period import checked_period
+from starling.tools.undo.period import checked_period, last_flush
 from tests.tools.lib.archiver.fakes import World
 
 
@@ -223,6 +223,22 @@ QUEUE = [(500, 520), (530, 500), (490, 500), (500, 495)] * 5
 )
 def test_drops_are_marked_from_their_beginning(world, steps, expected):
     assert marks(world, *steps) == expected
+
+
+@pytest.mark.parametrize(
+    ("pause_s", "shards", "count"), [(4, "ab", 2), (4, "aba", 2), (4, "abb", 1), (700, "ab", 1)]
+)
+def test_the_last_flush_has_each_shard_once(world, pause_s, shards, count):
+    times_ms = []
+    for name in shards:
+        world.run(pause_s if times_ms else 1, step_ms=1000)
+        node = world.nodes["ab".index(name)]
+        write_at(node, 300, b"FLUSHALL")
+        node.state.flushes += 1
+        times_ms.append(world.time_ms + 300)
+    world.run(3)
+    from_ms, to_ms = last_flush(world.catalog())
+    assert [each for each in times_ms if from_ms <= each <= to_ms] == times_ms[-count:]
 
 
 def test_slots_that_were_given_up_are_marked(world):

@@ -192,12 +192,13 @@ def test_equal_writes_are_undone_one_run_after_the_other(server):
     client.mset({"a": 100, "b": 0, "c": 0})
     server.mark()
     for target in "bc":
+        later = server.mark()
         client.pipeline().decrby("a", 40).incrby(target, 40).execute()
     first, second = (each["id"] for each in server.log("--command", "DECRBY"))
     server.run("--id", first)
     assert f"an earlier undo has taken back {first}" in server.run("--id", second)
     assert client.mget(*"abc") == [b"60", b"0", b"40"]
-    server.run("--id", first, "--id", second)
+    server.run("--id", first, "--command", "INCRBY", "--match", "[abc]", "--from", later)
     assert client.mget(*"abc") == [b"100", b"0", b"0"]
 
 
@@ -245,6 +246,21 @@ def test_overwriting_after_one_flush_keeps_what_the_undo_of_another_has_restored
     server.run("--last-flush")
     server.run("--id", server.log("--command", "FLUSHALL")[0]["id"], "--overwrite")
     assert client.get("k") == b"10"
+
+
+def test_a_job_of_a_new_queue_may_reach_a_flushed_one_during_the_undo(server, monkeypatch):
+    client = server.client
+    client.rpush("doing", "old")
+    server.mark()
+    client.flushall()
+    server.mark()
+    client.rpush("todo", "new")
+    server.mark()
+    monkeypatch.setattr(
+        "starling.tools.undo.subcommands.confirm", lambda *_, **__: client.lmove("todo", "doing")
+    )
+    assert "conflict" not in server.run("--last-flush")
+    assert client.lrange("doing", 0, -1) == [b"old", b"new"]
 
 
 def test_a_key_is_followed_into_another_database(server):

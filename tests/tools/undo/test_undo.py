@@ -142,7 +142,7 @@ def test_writes_that_the_archive_lacks_are_kept(server):
     server.client.config_set("repl-backlog-size", 16384)
     server.client.set("filler", 3 * LARGE)
     server.client.incrby("a", 10)
-    output = server.run("--command", "DECRBY")
+    output = server.run("--command", "DECRBY", "--overwrite")
     assert server.client.mget("a", "b") == [b"10", b"1"]
     assert "Left 1 key alone: 'a'" in output and "could not follow the primaries" in output
 
@@ -194,14 +194,18 @@ def test_what_is_refused_changes_nothing(server, archiver, starling, tmp_path):
         ((start, show_time(now_ms() + 600_000)), "is in the future"),
         (("yesterday", end), "--from needs a time"),
         ((start, end, "--keys", bad), "line 1 of"),
-        ((start, end, "--ids", bad), "line 1 of"),
-        ((start, end, "--id", "17"), "--id needs an id"),
-        ((start, end, "--id", "1799071387412-3fa9c1-0"), "has the id 1799071387412-3fa9c1-0"),
         ((start, end, "--command", "DELETE"), "built-in name"),
         ((start, end, "--list", bad), "File exists"),
     ]:
         output = refused(*arguments)
         assert reason in output and "Nothing was changed" in output
+    for options, reason in [
+        (("--ids", bad), "line 1 of"),
+        (("--id", "17"), "--id needs an id"),
+        (("--id", unknown := f"{stopped_ms}-3fa9c1-0"), f"no write with the id {unknown}"),
+        (("--id", unknown, "--from", start), "besides the ids"),
+    ]:
+        assert reason in server.run(*options, code=1)
     assert "pass --yes" in starling(*server.arguments(start, end), code=1)
     client.config_set("maxmemory", client.info("memory")["used_memory"] + 100_000)
     assert "its maxmemory is" in refused(start, end)
