@@ -47,13 +47,16 @@ def archived(folder, interval, **options):
             yield cluster, archive
 
 
-def next_point(archive, is_wanted=lambda stale: not stale):
-    """Waits for a later point than now. `is_wanted` gets its stale slots."""
+def next_point(archive, is_wanted=None):
+    """Waits for a later point than now without stale slots, or for one whose stale slots are wanted. That
+    one may be dated just before the fault, and have no successor for a minute.
+    """
     start_ms = time.time() * 1000
 
     def found():
         point = open_catalog(Folder(archive)).point_at(None)
-        return point.time_ms > start_ms and is_wanted(stale_slots(choose_shares(point.shards))) and point
+        stale = stale_slots(choose_shares(point.shards))
+        return (is_wanted(stale) if is_wanted else point.time_ms > start_ms and not stale) and point
 
     return until("a restore point", found, pause_s=0.05, despite=(AdminError, FileNotFoundError))
 
@@ -129,7 +132,7 @@ def test_the_only_survivor_of_a_cluster_gets_the_slots_of_the_forgotten_shards(t
         client = cluster.client(owner.address[1])
         for each in dead:
             cluster.kill(each.address[1])
-        next_point(archive, bool)
+        next_point(archive, lambda stale: stale == {slot for each in dead for slot in each.slots})
         client.call_all([("CLUSTER", "FORGET", each.id) for each in dead])
         client.call("CLUSTER", "ADDSLOTS", *dead[0].slots, *dead[1].slots)
         next_point(archive)

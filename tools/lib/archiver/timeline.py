@@ -27,6 +27,8 @@ class Timeline:
         self._clock, self._shards, self._uploads = context.clock, shards, uploads
         self._last, self._interval_ms = last, interval_ms
         self._drops = Drops(last)
+        self._has_later_writes = False
+        """The last point may have writes from after its time, so one more must follow even if all is idle."""
         self._run_traits: tuple[object, ...] = ()
         self._shared, self._shared_ms = last.shared if last else "", 0
         self._shared_data: bytes | None = None
@@ -69,6 +71,7 @@ class Timeline:
         follows = last is not None and 0 < time_ms - self.current_until_ms <= last.tolerance_ms
         is_new_run = traits != self._run_traits or not (problem or follows)
         is_due |= last is None or self._clock.uptime_ms - last.uptime_ms >= IDLE_MS
+        is_due |= self._has_later_writes and not problem
         # Between two restore points, a short problem needs no record.
         has_lost = last is not None and (self.damaged != last.damaged or not {*last.snapshots} <= traits[3])
         begins_gap = last is not None and not (follows or last.problem)
@@ -76,6 +79,7 @@ class Timeline:
             point = self._point(shards, time_ms, problem, needs)
             point.is_final = is_final
             point.shards, pieces = self._shards.take(shards)
+            self._has_later_writes = any(each.times_ms and sum(each.times_ms) >= 0 for each in pieces)
             point.drop = self._drops.newest(point)
             if is_new_run or _drop_ms(point) != _drop_ms(last):
                 point.run, self._run_traits = point.run + 1, traits

@@ -243,3 +243,11 @@ def test_a_time_before_a_late_answer_gets_no_later_write(world):
         assert (
             max(int(re.findall(rb"\d{13}", data)[-1]) for data in world.restored(time_ms).values()) <= time_ms
         )
+
+
+def test_a_point_follows_a_last_write_that_came_with_an_answer(world):
+    node, written_ms = world.nodes[0], world.time_ms + world.interval_ms + 5
+    node.early_ms = world.time_ms - written_ms
+    node.write(b"SET", b"last", b"1")
+    world.run(5, writes=False)
+    assert written_ms < world.catalog().point_at(None).time_ms < written_ms + world.interval_ms
