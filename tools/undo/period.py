@@ -37,7 +37,7 @@ def current_point(location: Location, target: Target) -> Point | None:
 
 
 def last_flush(catalog: Catalog) -> tuple[int, int]:
-    """A flush reaches the shards one by one. So earlier marks belong to it until a shard has two."""
+    """A flush reaches the shards one by one. So the marks of other shards just before belong to it."""
     drops = (each.last.drop for each in catalog.spans())
     marks = {each.since_ms: each for each in reversed([*drops]) if each is not None and each.is_flush}
     if not marks:
@@ -45,10 +45,15 @@ def last_flush(catalog: Catalog) -> tuple[int, int]:
     *earlier, last = marks.values()
     first, shards = last, _flushed_shards(catalog, last)
     for mark in reversed(earlier):
-        if first.since_ms - mark.until_ms > _FLUSH_PAUSE_MS or shards & (
-            more := _flushed_shards(catalog, mark)
-        ):
+        if first.since_ms - mark.until_ms > _FLUSH_PAUSE_MS:
             break
+        if shards & (more := _flushed_shards(catalog, mark)):
+            if first is last:
+                break
+            raise AdminError(
+                f"the shards were flushed one by one, and some twice, since {show_time(mark.since_ms)}. "
+                "Find the wrong flushes with `archive log --command FLUSHALL`, and pass their ids to --id"
+            )
         first, shards = mark, shards | more
     return first.since_ms, last.until_ms
 

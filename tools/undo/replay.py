@@ -116,7 +116,9 @@ class Replay:
                 self._apply_to_keys([*commands], named)
 
     def _apply_to_all(self, shard: ShardPoint, database: int, argv: list[bytes], *, is_bad: bool) -> None:
-        """One conflict must not keep a whole database from coming back, so each key counts by itself."""
+        """One conflict must not keep a whole database from coming back, so each key counts by itself. A good
+        flush is never discarded, since that would apply it to only some keys.
+        """
         self._keys.clear()
         store, covers = self._keys.store, self._naming.covers
         if argv[0] == b"SWAPDB":
@@ -125,11 +127,9 @@ class Replay:
         databases = range(shard.state.databases) if argv[0] == b"FLUSHALL" else [database]
         ends = self._before.get(shard.stream, shard), shard
         slots = {*ends[0].claim, *shard.claim, *(int(slot) for each in ends for slot in each.state.importing)}
-        if is_bad or self._dependents is Dependents.DISCARD:
+        if is_bad:
             entry = self._skipping(is_flush=True)
-            return store.skip_flush(
-                databases, slots, entry, None if self._naming.has_all_keys else covers, is_bad=is_bad
-            )
+            return store.skip_flush(databases, slots, entry, None if self._naming.has_all_keys else covers)
         is_kept = self._dependents is Dependents.KEEP
         return store.flush(databases, slots, "" if is_kept else f"{DEPENDENT} {self._show(argv[0])}")
 
@@ -276,7 +276,9 @@ class Replay:
             foreign = [] if all(notes.has_flush(row.skipped) for row in rows) else ["a flush"]
         else:
             foreign = [each for each in ids if each not in self._skipped_ids]
-        flag = "--command FLUSHALL or FLUSHDB" if ids is None else "those writes with --id, or with --command"
+        flag = (
+            "--command FLUSHALL or FLUSHDB" if ids is None else "them by a longer period, --command or --id"
+        )
         if not foreign:
             self._skip(steps)
             for row in rows:

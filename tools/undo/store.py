@@ -177,24 +177,13 @@ class KeyStore:
         )
 
     def skip_flush(
-        self,
-        databases: Sequence[int],
-        slots: Iterable[int],
-        entry: bytes,
-        covers: Covers | None,
-        *,
-        is_bad: bool,
+        self, databases: Sequence[int], slots: Iterable[int], entry: bytes, covers: Covers | None
     ) -> None:
-        """Applies a flush to the actual values, and to the wanted ones that `covers` leaves out. One that is
-        not bad, but discarded, is skipped only for the keys that differ already.
-        """
+        """Applies a bad flush to the actual values, and to the wanted ones that `covers` leaves out."""
         where = f"{self._scope(databases, slots)} AND actual NOT NULL"
-        emptying = f"UPDATE keys SET {_EMPTY} WHERE {where} AND NOT"
         if covers is not None:
             self._sql.create_function("covers", 2, covers)
-            self._sql.execute(f"{emptying} covers(db, key)")
-        if not is_bad:
-            self._sql.execute(f"{emptying} differs")
+            self._sql.execute(f"UPDATE keys SET {_EMPTY} WHERE {where} AND NOT covers(db, key)")
         self._sql.execute(
             "UPDATE keys SET actual = NULL, is_affected = 1, differs = 1, is_tried = 0, "
             f"skipped = CAST(skipped || ? AS BLOB) WHERE {where}",

@@ -226,7 +226,7 @@ def test_drops_are_marked_from_their_beginning(world, steps, expected):
 
 
 @pytest.mark.parametrize(
-    ("pause_s", "shards", "count"), [(4, "ab", 2), (4, "aba", 2), (4, "abb", 1), (700, "ab", 1)]
+    ("pause_s", "shards", "count"), [(4, "ab", 2), (4, "aba", 0), (4, "abb", 1), (700, "ab", 1)]
 )
 def test_the_last_flush_has_each_shard_once(world, pause_s, shards, count):
     times_ms = []
@@ -237,6 +237,10 @@ def test_the_last_flush_has_each_shard_once(world, pause_s, shards, count):
         node.state.flushes += 1
         times_ms.append(world.time_ms + 300)
     world.run(3)
+    if not count:
+        with pytest.raises(AdminError, match="some twice"):
+            last_flush(world.catalog())
+        return
     from_ms, to_ms = last_flush(world.catalog())
     assert [each for each in times_ms if from_ms <= each <= to_ms] == times_ms[-count:]
 

@@ -248,6 +248,19 @@ def test_overwriting_after_one_flush_keeps_what_the_undo_of_another_has_restored
     assert client.get("k") == b"10"
 
 
+def test_overwriting_an_earlier_write_does_not_reverse_the_undo_of_a_flush(server):
+    client = server.client
+    client.mset({"x": 100, "y": 100})
+    server.mark()
+    client.set("x", 95)
+    client.pipeline().decr("x").incr("y").execute()
+    client.flushall()
+    client.incr("y")
+    server.run("--last-flush")
+    server.run("--command", "SET", "--match", "[xy]", "--overwrite")
+    assert client.mget("x", "y") == [b"94", b"102"]
+
+
 def test_a_job_of_a_new_queue_may_reach_a_flushed_one_during_the_undo(server, monkeypatch):
     client = server.client
     client.rpush("doing", "old")

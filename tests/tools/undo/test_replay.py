@@ -153,7 +153,7 @@ def test_later_writes_survive(before, bad, later, expected):
         ("MSET a 60 b 41", TRANSFER, "MSET b 80 c 1", "ab", "MSET a 60 b 80 c 1", "MSET a 60 b 41"),
         ("MSET a 1 b 2", "DEL a b", "SET a 3 NX", "ab", "MSET a 3 b 2", "MSET a 1 b 2"),
         ("HSET h a 1 b 2", "FLUSHDB", "HSET h a 3", "h", "HSET h a 3 b 2", "HSET h a 1 b 2"),
-        ("SET k 1", "INCR k", "FLUSHALL", "k", "", "SET k 1"),
+        ("SET k 1", "INCR k", "FLUSHALL", "k", "", None),
         ("RPUSH q a", "LPUSH q x", "LMOVE q d LEFT LEFT", "dq", None, "RPUSH q a"),
         ("RPUSH q a", "DEL q", "RPUSH q x y; LTRIM q 1 -1", "q", None, "RPUSH q a x y"),
         ("HSET k a 1", "SET k x", "APPEND k y", "k", None, "HSET k a 1"),
@@ -191,6 +191,13 @@ def test_a_key_that_match_leaves_out_stops_the_whole_write():
     )
     assert conflicts.keys() == {"a", "b"} and all('--match leaves out "b"' in it for it in conflicts.values())
     assert_values(values, "MSET a 20 b 81 aa 1")
+
+
+def test_overwrite_brings_back_nothing_of_a_good_flush():
+    later = "LMOVE q d LEFT RIGHT; FLUSHALL"
+    values, conflicts = undo("RPUSH q a", "RPUSH q bad", later, Dependents.DISCARD)
+    assert not conflicts
+    assert_values(values, "")
 
 
 def test_a_key_that_ends_as_it_began_need_not_match():
