@@ -13,6 +13,7 @@ from starling.protocol.rdb.errors import quote_key
 from starling.protocol.search_definitions import DEFINE, definition_change
 from starling.tools.importing.indexes import IndexCopy
 from starling.tools.importing.writer import Writers
+from starling.tools.lib.archives.writes import copy_database
 from starling.tools.lib.console.units import first_few
 from starling.tools.lib.errors import AdminError
 
@@ -102,10 +103,9 @@ class StreamRouter:
 
     def _between_databases(self, name: bytes, origin: int, argv: list[bytes]) -> None:
         """Handles a command that names a database."""
-        ours, options = self._selected, [arg.lower() for arg in argv[3:]]
+        ours = self._selected
         if name == b"copy":
-            named = [int(options[at + 1]) for at, each in enumerate(options) if each == b"db"]
-            destination = (origin, *named)[-1]
+            destination = copy_database(origin, argv)
         else:
             origin, destination = int(argv[1]) if name == b"swapdb" else origin, int(argv[2])
         if origin == destination:

@@ -16,7 +16,7 @@ from starling.protocol.rdb.module_data import read_id
 from starling.protocol.rdb.source import open_payload
 from starling.protocol.resp.primitives import encode_command
 from starling.protocol.value_types import declared_type
-from starling.tools.lib.archives.writes import written_keys
+from starling.tools.lib.archives.writes import copy_database, written_keys
 from starling.tools.lib.client.connection import Client, checked
 from starling.tools.lib.console.stages import Findings
 from starling.tools.lib.files.temporary import temporary_space
@@ -66,8 +66,7 @@ class SkippedKeys:
         """Returns the key that has an unsupported type after a write, if there is one."""
         if name in _CARRIERS and (database, argv[1]) in self.names:
             if name == b"COPY":
-                options = [each.upper() for each in argv[3:]]
-                return int(options[options.index(b"DB") + 1]) if b"DB" in options else database, argv[2]
+                return copy_database(database, argv), argv[2]
             self.names.remove((database, argv[1]))
             return (int(argv[2]), argv[1]) if name == b"MOVE" else (database, argv[2])
         if name == b"RESTORE":

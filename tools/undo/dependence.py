@@ -15,7 +15,7 @@ from itertools import batched, takewhile
 from typing import Any
 
 from starling.protocol.resp.types import ErrorReply
-from starling.tools.lib.archives.writes import only_key, spec_of
+from starling.tools.lib.archives.writes import copy_database, only_key, spec_of
 from starling.tools.undo.local_server import LocalServer
 
 type Argv = list[bytes]
@@ -74,9 +74,7 @@ def used_keys(database: int, argv: Argv) -> list[tuple[int, bytes, str]]:
     if argv[0] == b"MOVE":
         return [(database, argv[1], "RW"), (int(argv[2]), argv[1], "OW")]
     if argv[0] == b"COPY":
-        options = [each.upper() for each in argv[3:]]
-        target = int(options[options.index(b"DB") + 1]) if b"DB" in options else database
-        return [(database, argv[1], "RO"), (target, argv[2], "OW")]
+        return [(database, argv[1], "RO"), (copy_database(database, argv), argv[2], "OW")]
     if argv[0] in _REPLACEMENTS:
         return [(database, argv[1], "OW")]
     if position := only_key(argv[0]):

@@ -13,7 +13,7 @@ from pathlib import Path
 from starling.protocol.keyslot import key_slot
 from starling.protocol.rdb.errors import CorruptFile
 from starling.protocol.search_definitions import AUX_FIELD, Definitions
-from starling.tools.lib.archives.arrivals import CHUNK_BYTES, Chunk
+from starling.tools.lib.archives.arrivals import CHUNK_BYTES
 from starling.tools.lib.archives.catalog import Catalog, show_time
 from starling.tools.lib.archives.download import BASE, STREAM, download_chosen
 from starling.tools.lib.archives.points import Point, ShardPoint, Share, choose_shares
@@ -122,12 +122,10 @@ class Start:
 
     def _commands(self, shard: ShardPoint) -> Iterator[Iterable[Command]]:
         """Yields those of each chunk."""
-        parser, offset = StreamParser(shard, with_moves=True), shard.state.offset
-        with (self._folder / shard.stream / "aof" / STREAM).open("rb") as file:
-            while data := file.read(CHUNK_BYTES):
-                yield chain.from_iterable(parser.parse(Chunk(self.point.time_ms, shard, offset, data)).writes)
-                offset += len(data)
-                self._stage.bytes += len(data)
+        parser, path = StreamParser(shard, with_moves=True), self._folder / shard.stream / "aof" / STREAM
+        for batch in parser.parse_file(path, shard, self.point.time_ms):
+            yield chain.from_iterable(batch.writes)
+            self._stage.bytes += batch.size_bytes
         self.databases[shard.stream] = parser.database
 
 

@@ -17,7 +17,6 @@ from starling.protocol.rdb.footer import CHECKSUM_BYTES
 from starling.protocol.rdb.partial_reads import Reading, arrived, can_be_large, skip_large
 from starling.protocol.rdb.source import Source
 from starling.protocol.search_definitions import DEFINE
-from starling.tools.lib.archives.arrivals import CHUNK_BYTES, Chunk
 from starling.tools.lib.archives.points import ShardPoint
 from starling.tools.lib.archives.writes import StreamParser, only_key, spec_of
 from starling.tools.lib.bulk.reading.large_key import LargeKey, encode_length
@@ -38,10 +37,8 @@ def used_keys(shard: ShardPoint, stream: Path) -> set[bytes] | None:
     Returns None if they are too many, or if a command may use keys that it does not name, as a flush does.
     """
     names: set[bytes] = set()
-    parser, offset = StreamParser(shard, with_moves=True), shard.state.offset
-    with stream.open("rb") as file, suppress(LookupError):  # The node reports a malformed command.
-        while data := file.read(CHUNK_BYTES):
-            found = parser.parse(Chunk(shard.read_ms, shard, offset, data))
+    with suppress(LookupError):  # The node reports a malformed command.
+        for found in StreamParser(shard, with_moves=True).parse_file(stream, shard, shard.read_ms):
             for _, _, argv in chain.from_iterable(found.writes):
                 if position := only_key(argv[0]):
                     names.add(argv[position])
@@ -52,7 +49,6 @@ def used_keys(shard: ShardPoint, stream: Path) -> set[bytes] | None:
                     names.update(keys)
             if len(names) > _KEYS_MAX:
                 return None
-            offset += len(data)
         return names
     return None
 

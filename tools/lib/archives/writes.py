@@ -7,6 +7,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from functools import lru_cache
+from itertools import pairwise
+from pathlib import Path
 from typing import NamedTuple
 
 import hiredis
@@ -18,7 +20,7 @@ from starling.protocol import slot_records
 from starling.protocol.archiving import ALIASES_DIRECTIVE, MOVED_DEL, ORIGINS, decode_aliases
 from starling.protocol.gossip import slotset
 from starling.protocol.keyslot import key_slot
-from starling.tools.lib.archives.arrivals import Chunk, intervals
+from starling.tools.lib.archives.arrivals import CHUNK_BYTES, Chunk, intervals
 from starling.tools.lib.archives.catalog import Catalog, show_time
 from starling.tools.lib.archives.points import Point, ShardPoint
 from starling.tools.lib.errors import AdminError
@@ -107,6 +109,12 @@ def written_keys(argv: list[bytes]) -> list[bytes]:
     return [argv[at] for at, flags in spec.flagged_keys(argv) if "RO" not in flags] if spec else []
 
 
+def copy_database(database: int, argv: list[bytes]) -> int:
+    """Returns the database into which a COPY in `database` writes. The last DB option counts."""
+    named = [int(value) for option, value in pairwise(argv[3:]) if option.upper() == b"DB"]
+    return (database, *named)[-1]
+
+
 class StreamParser:
     """One stream, from a point on. It leaves out the writes of slot moves, unless `with_moves` is set."""
 
@@ -141,6 +149,12 @@ class StreamParser:
         first = self._count if time_ms == self._time_ms else 0
         self._time_ms, self._count = time_ms, first + len(writes)
         return Writes(time_ms, shard, first, writes, len(data))
+
+    def parse_file(self, path: Path, shard: ShardPoint, time_ms: int) -> Iterator[Writes]:
+        """Parses a stream that download() has written, a chunk at a time. Raises AdminError."""
+        with path.open("rb") as file:
+            while data := file.read(CHUNK_BYTES):
+                yield self.parse(Chunk(time_ms, shard, self._offset, data))
 
     def _read(self) -> list[list[Command]]:
         names = self._names
