@@ -8,6 +8,7 @@ from collections import Counter
 from collections.abc import Iterable
 from contextlib import suppress
 
+from starling.cluster.node.os.system import sync_file
 from starling.cluster.spec.command import COMMANDS
 from starling.protocol.keyslot import key_slot
 from starling.protocol.rdb import codes, foreign
@@ -101,7 +102,7 @@ class SkippedKeys:
                             encode_command([b"RESTORE", key, b"%d" % max(expire_ms, 0), payload, b"ABSTTL"])
                         )
                 file.flush()
-                os.fsync(descriptor)
+                sync_file(descriptor)
         return path
 
 
