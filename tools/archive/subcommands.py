@@ -124,7 +124,7 @@ def log(
         bool, typer.Option("--json", help="Print a line of JSON for each write, or one for the summary.")
     ] = False,
 ) -> None:
-    """Print the writes of a period with their ids, and count them by kind and time."""
+    """Print and count the writes of a period, with their ids."""
     wanted_ms = parse_period_ms(start, end)
     wanted = CommandFilter([*map(os.fsencode, command or ())], [*map(os.fsencode, match or ())])
     with _catalog(place) as catalog, rare_collections():
