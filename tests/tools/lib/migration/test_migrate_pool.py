@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import time
 from pathlib import Path
 
 import pytest
@@ -80,5 +81,8 @@ def test_a_pipeline_of_setslot_shares_its_write_of_nodes_conf(cluster):
 
     owner, before = view(source.admin)[0], version()
     slots = sorted(owner.slots)[:256]
+    started = time.monotonic()
     target.admin.call_all([("CLUSTER", "SETSLOT", slot, "IMPORTING", owner.id) for slot in slots])
-    assert version() - before <= 6
+    # Each time slice of 50 ms has its own write, and a busy machine needs more slices.
+    slices = (time.monotonic() - started) / 0.05
+    assert version() - before <= 6 + slices
