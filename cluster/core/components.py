@@ -61,6 +61,7 @@ from starling.cluster.core.slots.ownership import Slots
 from starling.cluster.core.state.state import State
 from starling.cluster.core.steady import Steady
 from starling.protocol.gossip import messages as bus
+from starling.protocol.spread import DatedSpread
 
 _NEVER_MS = 1 << 80
 
@@ -358,6 +359,8 @@ class Components:
             loaded.cluster_id, loaded.retired_id, loaded.founding_seeds, is_committed=loaded.is_committed
         )
         self.autopilot.restore(loaded.autopilot)
+        if not loaded.is_blank:
+            self._state.management.restore_spread(loaded.spread)
         self._state.members.restore(loaded.peers)
         self._state.tombstones.restore(loaded.tombstones)
         self._state.member_keys.restore(
@@ -413,6 +416,7 @@ class Components:
         self.atomic.reset(was_replica=was_replica)
         self.discovery.reset()
         self.autopilot.reset()
+        self._state.management.restore_spread(DatedSpread(spread=self._state.env.settings.first_spread))
 
     # Events that concern several components
 

@@ -99,6 +99,11 @@ class ServingChanged:
 
 
 @value
+class SpreadChanged:
+    """Other databases are spread over the shards now."""
+
+
+@value
 class IdentityChanged:
     """This process is confirmed to hold its node id and may replicate, or has lost it and must stop."""
 
@@ -226,6 +231,7 @@ Effect: TypeAlias = (
     | DataChosen
     | DataOrphaned
     | ServingChanged
+    | SpreadChanged
     | IdentityChanged
     | DataDoubted
     | MigrationsChanged

@@ -14,6 +14,7 @@ from __future__ import annotations
 
 from starling.cluster.core.state import parts
 from starling.protocol.gossip import slotset
+from starling.protocol.spread import HOME_SLOT
 from starling.protocol.values import component
 
 REJOIN_DELAY_MIN_MS = 500
@@ -118,11 +119,17 @@ class Health:
         self._mark_serving()
 
     def _is_covered(self) -> bool:
-        if not self._settings.require_full_coverage:
+        # The loss of another shard must not stop the whole databases.
+        if not self._settings.require_full_coverage or self._has_home():
             return True
         return not self._slot_map.uncovered and (
             not self._members.failed_primaries or self._awaits_takeovers()
         )
+
+    def _has_home(self) -> bool:
+        """Returns whether some databases are whole, and their primary is not FAIL."""
+        home = self._slot_map.owners[HOME_SLOT]
+        return self._management.spread.has_whole and home is not None and not home.failed
 
     def _awaits_takeovers(self) -> bool:
         """Returns whether a replica may be about to replace each FAIL primary (cluster-fast-failover).

@@ -31,6 +31,7 @@ Source: https://redis.io/docs/latest/commands/cluster-nodes/
   give it up.
 - `setAside`: the node's former id during its removal.
 - `voters`: an unsharded cluster's list of voters, with its ballot and version.
+- `spread`: the spread databases, with their version. Without it, they are all spread, or with `voters` none.
 - `autopilot`: in Base64, the shape, the drained and the last 4,096 removed nodes, the term, the record and
   the node's last step.
 """
@@ -55,10 +56,13 @@ from starling.cluster.core.state.tombstones import tombstones_from_text
 from starling.cluster.core.state.voters import SavedVoterList
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.messages import VERSION_MAX, SyncRecord, Tombstone, VoterList
+from starling.protocol.spread import UNDATED, DatedSpread, parse_dated_spread
 from starling.protocol.values import mutable
 
 _UNSHARDED = "cluster-unsharded:"
-"""Precedes the incarnation in an unsharded cluster."""
+"""Precedes the incarnation while a database is whole. Release 2.0 then refuses a file without `voters`,
+instead of deleting keys by their hash slots.
+"""
 _CHUNK_BYTES = 32
 _BITS_OF_BYTE = tuple(tuple(bit for bit in range(8) if byte >> bit & 1) for byte in range(256))
 _CLIENT_FIELDS = ("client-ipv4", "client-ipv6", "client-tcp-port", "client-tls-port")
@@ -183,7 +187,7 @@ def saved_text(state: State) -> str:
     ]
     lines.append(
         f"vars currentEpoch {state.epochs.current} format 2 lastVoteEpoch {state.epochs.last_vote} "
-        f"incarnation {_UNSHARDED * state.env.settings.unsharded}{state.members.saved_incarnation}"
+        f"incarnation {_UNSHARDED * management.spread.has_whole}{state.members.saved_incarnation}"
     )
     if not state.env.settings.write_acks:
         lines[-1] += " handOverEpoch 1"
@@ -229,6 +233,8 @@ def saved_text(state: State) -> str:
         )
     if management.retired_id:
         lines[-1] += f" setAside {management.retired_id}"
+    if management.dated_spread != UNDATED:
+        lines[-1] += f" spread {management.dated_spread}"
     if autopilot := saved_autopilot.to_text(management.saved):
         lines[-1] += f" autopilot {autopilot}"
     return "\n".join(lines) + " end 1\n"
@@ -275,6 +281,12 @@ class SavedView:
     autopilot: SavedAutopilot = field(default_factory=SavedAutopilot)
     voters: VoterList | None = None
     voter_list: SavedVoterList = field(default_factory=SavedVoterList)
+    spread: DatedSpread = UNDATED
+
+    @property
+    def is_blank(self) -> bool:
+        """Whether the node has never been in a cluster."""
+        return len(self.peers) == 1 and not (self.me.claims or self.cluster_id)
 
 
 def parse(text: str) -> SavedView:
@@ -399,7 +411,11 @@ class _Parser:
             view.autopilot = saved_autopilot.from_text(pairs.get("autopilot", ""))
         except ValueError as error:
             raise self._fail(f"bad autopilot: {error}") from error
-        if view.voters is not None and "incarnation" in pairs:
+        try:
+            view.spread = parse_dated_spread(pairs.get("spread", "0:0:none" if view.voters else "0:0:all"))
+        except ValueError as error:
+            raise self._fail(f"bad spread: {error}") from error
+        if "incarnation" in pairs:
             pairs["incarnation"] = pairs["incarnation"].removeprefix(_UNSHARDED)
         known = ("currentEpoch", "lastVoteEpoch", "incarnation", "promiseMs")
         variables = {

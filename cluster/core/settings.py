@@ -8,6 +8,7 @@ from typing import Final, NamedTuple
 from starling.cluster.spec.option_kinds import AUTO
 from starling.protocol.gossip.autopilot_state import NO_SHAPE, Shape
 from starling.protocol.gossip.health import DEFAULT_PRIORITY
+from starling.protocol.spread import ALL_SPREAD, NONE_SPREAD, Spread
 from starling.protocol.values import mutable
 
 ELECTION_MIN_MS = 2000
@@ -75,7 +76,7 @@ class Settings:
     - `preferred_endpoint`: cluster-preferred-endpoint-type, which is ip, hostname or unknown-endpoint.
     - `disk_failover`: a primary whose disk fails hands over. That is so with cluster-sick-failover, and with
       `appendfsync always`.
-    - `databases`: cluster-databases, or 0 in an unsharded cluster.
+    - `databases`: this node's number of databases.
     - `allows_databases`: every member has had several databases (membership/database_switch.py).
     """
 
@@ -119,6 +120,11 @@ class Settings:
     settle_ms: int = 10_000
     replace_after_ms: int = 300_000
     balance: str = "slots"
+
+    @property
+    def first_spread(self) -> Spread:
+        """The spread databases of a cluster that is founded with these directives."""
+        return NONE_SPREAD if self.shards == 1 else ALL_SPREAD
 
     @property
     def acks_alone(self) -> bool:

@@ -38,7 +38,8 @@ cdef class Server:
     cdef public ScanCursors scan_cursors
     cdef public SlotStats slot_stats
     cdef public object options, core, statistics, lazy_free, host, runner, slot_state, random
-    cdef public object users, maintenance, primary_side, replica_side
+    cdef bytes _spread_flags
+    cdef public object spread, users, maintenance, primary_side, replica_side
     cdef public dict sessions, pauses
     cdef public list databases
     cdef public bint exports_slots, is_oom, is_sharded, lacks_shared_state
@@ -51,6 +52,7 @@ cdef class Server:
     cdef dict __dict__
     cdef object __weakref__
 
+    cpdef bint is_spread(self, Py_ssize_t database) except -1
     cpdef PubSub pubsub_of(self, Session session)
     @cython.locals(user=User)
     cpdef authenticate_as_default(self, Session session)

@@ -57,6 +57,7 @@ from starling.protocol.gossip.health import IndexState, NodeHealth
 from starling.protocol.keyslot import key_slot
 from starling.protocol.rdb.records import PLAIN_BYTES
 from starling.protocol.resp.types import ErrorReply, Reply
+from starling.protocol.spread import NONE_SPREAD, Spread
 
 if TYPE_CHECKING:
     from starling.cluster.server.context import Context
@@ -161,7 +162,8 @@ class Faults:
 class Server:
     """The state shared by all command handlers of one node.
 
-    - `is_sharded` is true in a cluster that is not unsharded. A request is then limited to one slot.
+    - `spread` names the databases that are divided by slot, and `is_sharded` says whether there are any. A
+      request in such a database is limited to one slot.
     - `dirty` counts changes since the last snapshot.
     - `in_transfer` holds the keys of a running MIGRATE. Requests that access one are postponed.
     - `exports_slots` is true while a slot migration streams writes to another node.
@@ -179,6 +181,7 @@ class Server:
     # Without __slots__, CPython uses a slower dict lookup for objects with more than 30 attributes.
     __slots__ = (
         "_pauses_expiry",
+        "_spread_flags",
         "acl_log",
         "active_expiry",
         "aof_buffer",
@@ -234,6 +237,7 @@ class Server:
         "slot_state",
         "slot_stats",
         "slow_threshold_usec",
+        "spread",
         "started_ms",
         "statistics",
         "stored",
@@ -265,7 +269,7 @@ class Server:
         self.primary_side = PrimarySide(replication, options)
         self.replica_side = ReplicaSide(replication, options)
         self.core = core
-        self.is_sharded = core is not None and not options.cluster_unsharded
+        self.set_spread(NONE_SPREAD if core is None else core.management.spread)
         self.host = host
         self._build_data_state()
         self.runner: Runner
@@ -361,6 +365,14 @@ class Server:
         self.sharing: Sharing | None = None
         self.acl_log = AclLog()
         self.tracking = TrackingTable(self.sessions)
+
+    def set_spread(self, spread: Spread) -> None:
+        self.spread, self.is_sharded = spread, bool(spread)
+        self._spread_flags = bytes([index in spread for index in range(len(self.databases))])
+
+    def is_spread(self, database: int) -> bool:
+        """Returns whether the keys of an existing database belong to the owners of their hash slots."""
+        return self.is_sharded and self._spread_flags[database] != 0
 
     @property
     def accepts_unknown_rdb(self) -> bool:

@@ -97,12 +97,6 @@ STARLING_ONLY = frozenset(
 CLOCK_OFFSET_MAX_MS = 10**13
 
 
-def _shard_count(shards: int) -> str | None:
-    if 0 < shards < 3:
-        return "argument must be 0 or at least 3, because a failover needs a majority of the primaries"
-    return None
-
-
 def _seeds(args: tuple[str, ...]) -> str | None:
     try:
         parse_seeds(args)
@@ -727,8 +721,8 @@ class Directives:
     sentinel_require_auth = Boolean(default=False)
     """Make clients of `sentinel-port` authenticate as on the other ports. Otherwise they can discover the
     nodes' addresses without a password."""
-    cluster_shards = Integer(0, 0, 16384, check=_shard_count, shared=False)
-    """The number of shards that the cluster keeps by itself, at least 3. 0 means that an administrator
+    cluster_shards = Integer(0, 0, 16384, shared=False)
+    """The number of shards that the cluster keeps by itself. 0 means that an administrator
     manages it. A new value applies once all live nodes have it. See docs/operations.md.
     """
     cluster_replicas = Integer(1, 0, 64, shared=False)

@@ -83,7 +83,9 @@ _DERIVED_DEFAULTS: dict[str, Callable[[Directives], Any]] = {
     ),
     "cluster-fast-failover": lambda options: bool(options.cluster_seeds),
     "cluster-sick-failover": lambda options: bool(options.cluster_seeds),
-    "cluster-replicas": lambda options: 2 if options.cluster_unsharded else _DEFAULTS["cluster_replicas"],
+    "cluster-replicas": lambda options: (
+        2 if options.cluster_unsharded or options.cluster_shards == 1 else _DEFAULTS["cluster_replicas"]
+    ),
 }
 """The directives whose default depends on others."""
 _DERIVED = frozenset((*_DERIVED_DEFAULTS, "appendonly"))
@@ -197,6 +199,10 @@ class ServerOptions(Directives, SearchDirectives):
     def database_count(self) -> int:
         count: int = self.value(DIRECTIVES[self.database_directive()])
         return count
+
+    def wanted_shards(self) -> int:
+        """Returns cluster-shards, for which `cluster-unsharded yes` means 1."""
+        return 1 if self.cluster_unsharded else self.cluster_shards
 
     def fsyncs_always(self) -> bool:
         return self.appendonly and self.appendfsync == "always"

@@ -8,10 +8,12 @@ from typing import ClassVar, Final
 from starling.protocol.gossip.autopilot_state import (
     CHANGE,
     CONFIG,
+    DATED_SPREAD,
     NO_STAMP,
     PROGRESS,
     RECORD,
     SHAPE,
+    SPREAD,
     STAMP,
     STEP,
     Change,
@@ -37,6 +39,7 @@ from starling.protocol.gossip.fields import (
 )
 from starling.protocol.gossip.messages import Message
 from starling.protocol.gossip.usage import USAGE, Usage
+from starling.protocol.spread import UNDATED, DatedSpread
 from starling.protocol.values import value
 
 
@@ -84,7 +87,7 @@ class Poll(AutopilotMessage):
 
     `number` is that of the coordinator's latest record. The `record` itself goes only to primaries that have
     yet to store it, and the agreed `config` only to members with an older one. Members fetch the agreed
-    `shared` state from the sender, and the `staged` draft of the next one.
+    `shared` state from the sender, and the `staged` draft of the next one. `spread` is the agreed one.
     """
 
     kind: ClassVar[str] = "poll"
@@ -95,6 +98,7 @@ class Poll(AutopilotMessage):
     config: ClusterConfig | None
     shared: Stamp = NO_STAMP
     staged: Stamp = NO_STAMP
+    spread: DatedSpread = UNDATED
 
 
 class Outcome(IntEnum):
@@ -241,8 +245,8 @@ AUTOPILOT_LAYOUTS: Final = {
     61: Layout(
         TermReply,
         {"term": VERSION, "record": optional(RECORD), "witness": WITNESS},
-        added={"record.shared": STAMP},
-        nested_defaults={"record.shared": NO_STAMP},
+        added={"record.shared": STAMP, "record.spread": DATED_SPREAD},
+        nested_defaults={"record.shared": NO_STAMP, "record.spread": UNDATED},
     ),
     62: Layout(
         Poll,
@@ -254,8 +258,14 @@ AUTOPILOT_LAYOUTS: Final = {
             "record": optional(RECORD),
             "config": optional(CONFIG),
         },
-        added={"record.shared": STAMP, "shared": STAMP, "staged": STAMP},
-        nested_defaults={"record.shared": NO_STAMP},
+        added={
+            "record.shared": STAMP,
+            "shared": STAMP,
+            "staged": STAMP,
+            "record.spread": DATED_SPREAD,
+            "spread": DATED_SPREAD,
+        },
+        nested_defaults={"record.shared": NO_STAMP, "record.spread": UNDATED},
     ),
     63: Layout(
         Report,
@@ -274,7 +284,12 @@ AUTOPILOT_LAYOUTS: Final = {
     64: Layout(
         StepCommand, {"term": VERSION, "step": STEP, "request": enumeration(Request), "clock_ms": U64}
     ),
-    65: Layout(ChangeRequest, {"term": VERSION, "request_id": U64, "revision": VERSION, "change": CHANGE}),
+    65: Layout(
+        ChangeRequest,
+        {"term": VERSION, "request_id": U64, "revision": VERSION, "change": CHANGE},
+        added={"change.spread": optional(SPREAD)},
+        nested_defaults={"change.spread": None},
+    ),
     66: Layout(ChangeReply, {"term": VERSION, "request_id": U64, "revision": VERSION, "error": TEXT}),
 }
 """The layouts by wire number, which codec.py adds to its own."""

@@ -22,6 +22,7 @@ from starling.protocol.gossip.fields import (
     record,
 )
 from starling.protocol.gossip.usage import BALANCING, MOVE, NO_MOVE, Balancing, Move
+from starling.protocol.spread import LISTED_MAX, UNDATED, DatedSpread, Spread
 from starling.protocol.values import value
 
 SHARDS_MIN: Final = 3
@@ -140,6 +141,7 @@ class Record:
     is_cancelled: bool = False
     balancing: Balancing = Balancing.IDLE
     shared: Stamp = NO_STAMP
+    spread: DatedSpread = UNDATED
 
     @property
     def version(self) -> tuple[int, int]:
@@ -190,11 +192,12 @@ class ChangeKind(IntEnum):
 
 @value
 class Change:
-    """An administrator's change to the ClusterConfig."""
+    """An administrator's change to the ClusterConfig. A new shape may come with a new `spread`."""
 
     kind: ChangeKind
     shape: Shape = NO_SHAPE
     node_id: str = ""
+    spread: Spread | None = None
 
 
 SHAPE: Final = record(Shape, {"shards": U32, "replicas": U32, "nodes": U32})
@@ -222,6 +225,10 @@ STEP: Final = record(
     },
 )
 STAMP: Final = optional(record(Stamp, {"term": VERSION, "version": VERSION, "digest": U64}), NO_STAMP)
+SPREAD: Final = record(Spread, {"listed": optional(many(U32, LISTED_MAX))})
+DATED_SPREAD: Final = optional(
+    record(DatedSpread, {"term": VERSION, "number": VERSION, "spread": SPREAD}), UNDATED
+)
 RECORD: Final = record(
     Record,
     {
@@ -233,7 +240,7 @@ RECORD: Final = record(
         "balancing": BALANCING,
     },
 )
-"""It lacks `shared`, which each layout with a record must add."""
+"""It lacks `shared` and `spread`, which each layout with a record must add."""
 PROGRESS: Final = record(
     Progress,
     {
@@ -248,3 +255,4 @@ PROGRESS: Final = record(
     },
 )
 CHANGE: Final = record(Change, {"kind": enumeration(ChangeKind), "shape": SHAPE, "node_id": OPTIONAL_ID})
+"""It lacks `spread`."""

@@ -1,6 +1,6 @@
 """Capabilities: the optional cluster bus features that a node advertises, so that releases can be mixed.
 
-Each is one of 64 bits, and keeps its meaning in all later releases. The next free one is 1 << 36. A node
+Each is one of 64 bits, and keeps its meaning in all later releases. The next free one is 1 << 37. A node
 keeps and ignores the bits of a later release. See docs/internals/gossip.md.
 """
 
@@ -20,7 +20,9 @@ KNOWS_UNCERTAIN: Final = 1 << 34
 """As the source of a MIGRATE, the node knows that its target may have stored a key despite UNCERTAIN."""
 JOIN_KEYS: Final = 1 << 35
 """The node proves passwords by their join keys, and presents its own key over TLS too."""
-ALL_CAPABILITIES: Final = RELEASE_2_0 | AUTO_ACKS_IN_EFFECT | KNOWS_UNCERTAIN | JOIN_KEYS
+GROWTH: Final = 1 << 36
+"""The node knows whole and spread databases, and lets a cluster grow from one shard."""
+ALL_CAPABILITIES: Final = RELEASE_2_0 | AUTO_ACKS_IN_EFFECT | KNOWS_UNCERTAIN | JOIN_KEYS | GROWTH
 """What every node of this release advertises."""
 
 

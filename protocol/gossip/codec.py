@@ -28,7 +28,7 @@ from typing import Final
 
 from starling.protocol.gossip import discovery
 from starling.protocol.gossip.autopilot_messages import AUTOPILOT_LAYOUTS
-from starling.protocol.gossip.autopilot_state import NO_STAMP, RECORD, STAMP
+from starling.protocol.gossip.autopilot_state import DATED_SPREAD, NO_STAMP, RECORD, STAMP
 from starling.protocol.gossip.fields import (
     BITMAP,
     BYTES,
@@ -118,6 +118,7 @@ from starling.protocol.gossip.messages import (
 )
 from starling.protocol.gossip.shared_messages import SHARED_LAYOUTS
 from starling.protocol.gossip.voter_messages import Lease, VoterPromise, VoterProposal, VoterState
+from starling.protocol.spread import UNDATED
 
 __all__ = [
     "DATAGRAM_BYTES_MAX",
@@ -298,8 +299,9 @@ _LAYOUTS: dict[int, Layout] = {
             "shard_record": optional(_SYNC_RECORD),
             "missed_ms": U64,
             "coordinator_record.shared": STAMP,
+            "coordinator_record.spread": DATED_SPREAD,
         },
-        nested_defaults={"coordinator_record.shared": NO_STAMP},
+        nested_defaults={"coordinator_record.shared": NO_STAMP, "coordinator_record.spread": UNDATED},
     ),
     11: Layout(Update, {"claim": _CLAIM}),
     14: Layout(PauseRequest, {}),
@@ -347,8 +349,8 @@ _LAYOUTS: dict[int, Layout] = {
             "coordinator_term": VERSION,
             "coordinator_record": optional(RECORD),
         },
-        added={"coordinator_record.shared": STAMP},
-        nested_defaults={"coordinator_record.shared": NO_STAMP},
+        added={"coordinator_record.shared": STAMP, "coordinator_record.spread": DATED_SPREAD},
+        nested_defaults={"coordinator_record.shared": NO_STAMP, "coordinator_record.spread": UNDATED},
     ),
     43: Layout(ElectionEnded, {"primary_id": NODE_ID, "election_epoch": VERSION}),
     18: Layout(

@@ -146,7 +146,8 @@ def autopilot_fields(core: Core) -> dict[str, str | int]:
         "draining": progress.draining,
         "role": _role(me, not (me.is_replica or me.owned) and bool(core.members.replicas_of(me.node_id))),
     }
-    return {f"cluster_autopilot_{name}": value for name, value in fields.items()} | _voter_fields(core)
+    named = {f"cluster_autopilot_{name}": value for name, value in fields.items()}
+    return named | {"cluster_spread_databases": str(core.management.spread)} | _voter_fields(core)
 
 
 def _voter_fields(core: Core) -> dict[str, str | int]:

@@ -127,6 +127,7 @@ class Coordinator:
             self._log.config_changed(before.config, record.config)
             self._requests.config_changed(before.config, record.config)
         self._reporter.apply(record.config)
+        self._management.adopt_spread(record.spread)
         progress, config = self.polling.progress, record.config
         is_planned = replace(config, revision=progress.revision) == before.config != config
         # Only the revision has changed, so the plan still holds. Report that now, because the planner does

@@ -53,6 +53,8 @@ class Reporter:
         saved, latest = self._management.saved, self.poll
         if poll.config is not None:
             self.apply(poll.config)
+        if poll.spread.term <= poll.term:
+            self._management.adopt_spread(poll.spread)
         if poll.term < saved.term:
             self._report(poll)  # Our reply has the newer term, which makes the sender resign.
             return

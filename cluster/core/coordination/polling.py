@@ -10,6 +10,7 @@ from starling.cluster.core.coordination.voters import Messenger, Witnesses
 from starling.cluster.core.state import parts
 from starling.protocol.gossip.autopilot_messages import Poll, Report, SharedStatus
 from starling.protocol.gossip.autopilot_state import NO_RECORD, NO_STAMP, Progress, Record, Stamp
+from starling.protocol.spread import DatedSpread
 from starling.protocol.values import component, mutable
 
 BATCH = 64
@@ -54,18 +55,24 @@ class Polling:
         # settings, and would ignore any revision or step number that they have already seen.
         self.highest_revision = self._highest_step = 0
         config = max(self._inherited.config, self._management.config, key=lambda each: each.revision)
+        # Dating it anew overrules a value that only a lost record had.
+        known = max(self._management.dated_spread, self._inherited.spread, key=lambda each: each.version)
+        spread = DatedSpread(self.term, 0, known.spread)
         # The inherited record may not have reached a majority, so it is written again in this term.
-        self._store(replace(self._inherited, term=self.term, config=config))
+        self._store(replace(self._inherited, term=self.term, config=config, spread=spread))
 
     # The record
 
     def propose(self, record: Record) -> None:
-        """Proposes the next record, which gets the next number. So does a step that it opens."""
+        """Proposes the next record, which gets the next number. So do a new step and a new spread."""
         assert self.is_agreed
         number, step = max(self.record.number, self._highest_step) + 1, record.step
         if step is not None and not step.number:
             step = replace(step, number=number)
-        self._store(replace(record, number=number, step=step))
+        spread = self.record.spread
+        if record.spread.spread != spread.spread:
+            spread = DatedSpread(self.term, number, record.spread.spread)
+        self._store(replace(record, number=number, step=step, spread=spread))
 
     def _store(self, record: Record) -> None:
         self.record = record
@@ -84,7 +91,7 @@ class Polling:
         """Returns True once for each proposal, when a majority has stored it."""
         if self.is_agreed or not self.is_on_majority():
             return False
-        self._version += self.agreed.config != self.record.config
+        self._version += (self.agreed.config, self.agreed.spread) != (self.record.config, self.record.spread)
         self.agreed = self.record
         return True
 
@@ -226,5 +233,15 @@ class Polling:
         record = self.record if self._lacks_record(node_id, report) else None
         header, number = self._messenger.header(), self.record.number
         news = None if has_config else config
-        poll = Poll(*header, contact.sent_ms, number, self.progress, record, news, self._shared, self._staged)
+        poll = Poll(
+            *header,
+            contact.sent_ms,
+            number,
+            self.progress,
+            record,
+            news,
+            self._shared,
+            self._staged,
+            self.agreed.spread,
+        )
         self._messenger.send(node_id, poll)

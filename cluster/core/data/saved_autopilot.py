@@ -7,6 +7,7 @@ from typing import Final
 
 from starling.protocol.gossip.autopilot_state import (
     CONFIG,
+    DATED_SPREAD,
     NO_CONFIG,
     NO_RECORD,
     NO_STAMP,
@@ -17,6 +18,7 @@ from starling.protocol.gossip.autopilot_state import (
     StepKind,
 )
 from starling.protocol.gossip.fields import FLAG, VERSION, Layout, MalformedFrame
+from starling.protocol.spread import UNDATED
 from starling.protocol.values import mutable
 
 
@@ -56,8 +58,8 @@ _LAYOUT: Final = Layout(
         "attached_step": VERSION,
         "is_released": FLAG,
     },
-    added={"record.shared": STAMP},
-    nested_defaults={"record.shared": NO_STAMP},
+    added={"record.shared": STAMP, "record.spread": DATED_SPREAD},
+    nested_defaults={"record.shared": NO_STAMP, "record.spread": UNDATED},
 )
 _EMPTY: Final = SavedAutopilot()
 

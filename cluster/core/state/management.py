@@ -5,10 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from starling.cluster.core.data.saved_autopilot import SavedAutopilot
+from starling.cluster.core.effects import SpreadChanged
 from starling.cluster.core.state.environment import Environment
 from starling.cluster.core.state.members import Members
 from starling.cluster.core.state.outbox import Outbox
 from starling.protocol.gossip.autopilot_state import ClusterConfig, Record
+from starling.protocol.spread import DatedSpread, Spread
 
 
 class Management:
@@ -23,6 +25,7 @@ class Management:
     - `has_keys`: the server holds keys, as of its last ReplicationStatus.
     - `saved`: the autopilot's part of nodes.conf.
     - `removed`: the ids in `config.removed`, which never become members again.
+    - `dated_spread`: the databases that are spread over the shards (docs/internals/growth.md).
     """
 
     def __init__(self, env: Environment, outbox: Outbox, members: Members) -> None:
@@ -33,6 +36,7 @@ class Management:
         self.seed_ids: frozenset[str] = frozenset()
         self.restore("", "", (), is_committed=False)
         self.restore_autopilot(SavedAutopilot())
+        self.dated_spread = DatedSpread(spread=env.settings.first_spread)
 
     def restore(
         self, cluster_id: str, retired_id: str, seeds: tuple[str, ...], *, is_committed: bool
@@ -108,6 +112,32 @@ class Management:
 
     def note_seeds(self, ids: Iterable[str]) -> None:
         self.seed_ids = frozenset(ids)
+
+    # Whole and spread databases
+
+    @property
+    def spread(self) -> Spread:
+        return self.dated_spread.spread
+
+    def restore_spread(self, dated: DatedSpread) -> None:
+        before, self.dated_spread = self.spread, dated
+        if dated.spread != before:
+            self._outbox.emit(SpreadChanged())
+
+    def adopt_spread(self, dated: DatedSpread) -> None:
+        """Takes over an agreed value, unless this node has a newer one."""
+        if dated.version <= self.dated_spread.version:
+            return
+        if is_new := dated.spread != self.spread:
+            self._outbox.trace("notice", f"The spread databases are now: {dated.spread}")
+        self.restore_spread(dated)
+        self._outbox.save(durable=is_new)
+
+    def assume_spread(self, spread: Spread) -> None:
+        """Sets the value of the cluster that this node founds or enters, until a coordinator states it."""
+        if not self.dated_spread.term and spread != self.spread:
+            self.restore_spread(DatedSpread(spread=spread))
+            self._outbox.save(durable=True)
 
     # The autopilot
 

@@ -20,7 +20,7 @@ def update_settings(settings: Settings, options: ServerOptions, bus_port: int) -
     settings.migration_barrier = options.cluster_migration_barrier
     settings.sick_failover = options.cluster_sick_failover
     settings.disk_failover = options.cluster_sick_failover or options.fsyncs_always()
-    if options.cluster_unsharded:  # Redis Cluster ignores the priority.
+    if options.wanted_shards() == 1:  # Redis Cluster ignores the priority.
         settings.replica_priority = options.replica_priority
     settings.replica_no_failover = options.cluster_replica_no_failover or not settings.replica_priority
     settings.require_full_coverage = options.cluster_require_full_coverage
@@ -53,9 +53,9 @@ def update_settings(settings: Settings, options: ServerOptions, bus_port: int) -
     settings.seeds = options.cluster_seeds
     settings.cluster_name = options.cluster_name
     settings.may_found = options.cluster_found
-    settings.unsharded = options.cluster_unsharded
-    settings.databases = 0 if options.cluster_unsharded else options.cluster_databases
-    settings.shards = 1 if options.cluster_unsharded else options.cluster_shards
+    settings.unsharded = options.wanted_shards() == 1
+    settings.databases = options.database_count()
+    settings.shards = options.wanted_shards()
     settings.replicas = options.cluster_replicas
     # The bus carries only ASCII text, in which two other zone names could become the same.
     settings.zone = options.availability_zone.encode("ascii", "backslashreplace").decode()

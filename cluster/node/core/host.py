@@ -149,6 +149,8 @@ class NodeCoreHost:
         match effect:
             case effects.ServingChanged():
                 self.serving_changed()
+            case effects.SpreadChanged():
+                self._engine.when_idle(self._spread_changed)
             case effects.InSyncChanged():
                 self._in_sync_changed()
             case effects.MigrationsChanged():
@@ -186,6 +188,9 @@ class NodeCoreHost:
         self._control.replicate_from(primary)
         if primary is None:
             self._stray_keys.promoted()
+
+    def _spread_changed(self) -> None:
+        self._server.set_spread(self._core.management.spread)
 
     def _data_chosen(self) -> None:
         self._server.replication.note_takeover()

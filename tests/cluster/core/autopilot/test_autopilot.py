@@ -36,6 +36,7 @@ from starling.protocol.gossip.autopilot_state import (
 )
 from starling.protocol.gossip.messages import COUNTER_MAX, VERSION_MAX, Vote, VoteRequest
 from starling.protocol.gossip.usage import Usage
+from starling.protocol.spread import DatedSpread
 from tests.cluster.core.single_core import add_member, deliver, execute, make_core, node_id, pass_time, sent
 
 CONFIG = ClusterConfig(1, "c" * 40, Shape(3, 1))
@@ -151,7 +152,9 @@ def test_a_promise_counts_only_from_a_node_with_the_same_voters(flaw):
     inherited = Record(0, 4, CONFIG, Step(StepKind.REMOVE, node_id(9), number=4))
     deliver(core, 1, TermReply(node_id(1), 0, term, inherited, witness))
     assert core.autopilot.is_coordinator == (flaw == "none")
-    assert core.autopilot.record == (replace(inherited, term=term) if flaw == "none" else NO_RECORD)
+    assert core.autopilot.record == (
+        replace(inherited, term=term, spread=DatedSpread(term)) if flaw == "none" else NO_RECORD
+    )
 
 
 def test_a_step_runs_once_even_across_a_restart():
