@@ -26,9 +26,9 @@ from starling.protocol.spread import LISTED_MAX, UNDATED, DatedSpread, Spread
 from starling.protocol.values import value
 
 SHARDS_MIN: Final = 3
-"""With fewer shards, the primaries that survive a failure are no majority and cannot elect a replica."""
+"""With fewer shards, the primaries that survive a failure are no majority, so the replicas vote too."""
 VOTERS_MIN: Final = 3
-"""The same limit for the members of an unsharded cluster's shard."""
+"""With fewer voters, those that survive a failure cannot elect a replica."""
 REPLICAS_MAX: Final = 64
 REMOVED_MAX: Final = 4096
 """How many removed node ids a cluster remembers. Beyond that, the oldest is dropped."""
@@ -57,8 +57,12 @@ class Shape:
 
     @property
     def is_unsharded(self) -> bool:
-        """Only a cluster with cluster-unsharded can have one shard."""
+        """Whether the shape has one shard. A cluster that has reached it spreads no database."""
         return self.shards == 1
+
+    @property
+    def members_vote(self) -> bool:
+        return 0 < self.shards < SHARDS_MIN
 
 
 NO_SHAPE: Final = Shape()
@@ -69,8 +73,8 @@ class ClusterConfig:
     """The settings that apply to the whole cluster. Every member stores the latest agreed `revision`.
 
     `configured` lists the values of the cluster-shards and cluster-replicas directives that the members had
-    when `shape` was set. Only other values replace the shape, so that a restart with old directives does not
-    undo `starling scale`. `drained` and `removed` are node ids, the latter oldest first.
+    when that part of `shape` was set. Only another value replaces it, so that a restart with old directives
+    does not undo `starling scale`. `drained` and `removed` are node ids, the latter oldest first.
     """
 
     revision: int = 0

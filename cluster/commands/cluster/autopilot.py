@@ -16,14 +16,16 @@ from starling.cluster.commands.cluster.members import core_of, refusal_as_error,
 from starling.cluster.commands.cluster.nodes import NONDETERMINISTIC
 from starling.cluster.commands.helptext import wrong_subcommand
 from starling.cluster.commands.sharing import NESTED, await_agreement
-from starling.cluster.core.autopilot.planning.refusals import ONE_SHARD_ONLY
+from starling.cluster.core.autopilot.planning.refusals import needs_upgrade
 from starling.cluster.core.core import Core
 from starling.cluster.server.context import Context
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import QUOTED_BYTES_MAX, SYNTAX, CommandError
-from starling.protocol.gossip.autopilot_state import KEEP, REPLICAS_MAX, SHARDS_MIN, Change, ChangeKind, Shape
+from starling.protocol.gossip.autopilot_state import KEEP, REPLICAS_MAX, Change, ChangeKind, Shape
+from starling.protocol.gossip.capabilities import GROWTH
 from starling.protocol.keyslot import SLOTS
 from starling.protocol.resp.types import OK, ErrorReply, Reply
+from starling.protocol.spread import parse_spread
 
 _FLAGS = "ADMIN LOADING STALE"
 _UNMANAGED = (
@@ -31,50 +33,51 @@ _UNMANAGED = (
     "every node."
 )
 _NODES_MAX = 2**31 - 1
-_SHAPE_FIELDS = {
-    b"SHARDS": (
-        SHARDS_MIN,
-        SLOTS,
-        ". With fewer shards, the primaries that survive a failure are no majority",
-    ),
-    b"REPLICAS": (0, REPLICAS_MAX, ""),
-    b"NODES": (0, _NODES_MAX, ""),
-}
-"""The range of each option of CLUSTER SHAPE SET, and the reason for its lower limit."""
+_SHAPE_FIELDS = {b"SHARDS": (1, SLOTS), b"REPLICAS": (0, REPLICAS_MAX), b"NODES": (0, _NODES_MAX)}
+"""The range of each numeric option of CLUSTER SHAPE SET."""
 
 
 @command(
     "CLUSTER SHAPE",
-    "subcommand={GET | set={SET [SHARDS shards:integer] [REPLICAS replicas:integer] [NODES nodes:integer]}}",
+    "subcommand={GET | set={SET [SHARDS shards:integer] [REPLICAS replicas:integer] [NODES nodes:integer] "
+    "[SPREAD databases]}}",
     arity=-3,
     group="cluster",
     since="0.1.0",
     flags=_FLAGS,
 )
 def cluster_shape(ctx: Context, action: bytes, *args: bytes) -> Reply:
-    """Returns or changes the number of shards and replicas that a self-managing cluster keeps."""
+    """Returns or changes the shards, replicas and spread databases of a self-managing cluster."""
     core, action = core_of(ctx), action.upper()
     if action == b"GET" and not args:
         return shape_reply(_managed(core))
     if action != b"SET" or not args:
         raise wrong_subcommand(ctx)
-    return _change(ctx, Change(ChangeKind.SHAPE, _parse_shape(args, is_unsharded=core.settings.unsharded)))
+    change = _parse_change(args)
+    if change.spread not in (None, core.management.spread):
+        # A coordinator of release 2.0 would ignore the option.
+        for peer in core.members.others:
+            if peer.capabilities is not None and not peer.supports(GROWTH):
+                raise CommandError(f"ERR {needs_upgrade(peer.client_address)}")
+    return _change(ctx, change)
 
 
-def _parse_shape(args: Sequence[bytes], *, is_unsharded: bool) -> Shape:
+def _parse_change(args: Sequence[bytes]) -> Change:
     """The coordinator fills in the options that are left out, because our copy of the shape may be stale."""
     given = {name.upper(): value for name, value in zip(args[::2], args[1::2], strict=False)}
-    if 2 * len(given) != len(args) or not given.keys() <= _SHAPE_FIELDS.keys():
+    if 2 * len(given) != len(args) or not given.keys() <= {*_SHAPE_FIELDS, b"SPREAD"}:
         raise CommandError(SYNTAX)
-    if is_unsharded and given.pop(b"SHARDS", b"1") != b"1":
-        raise CommandError(f"ERR {ONE_SHARD_ONLY}")
     values = [
-        integer_between(given[name], least, most, f"ERR {text(name)} must be from {least} to {most}{why}")
+        integer_between(given[name], least, most, f"ERR {text(name)} must be from {least} to {most}")
         if name in given
         else KEEP
-        for name, (least, most, why) in _SHAPE_FIELDS.items()
+        for name, (least, most) in _SHAPE_FIELDS.items()
     ]
-    return Shape(*values)
+    try:
+        spread = parse_spread(text(given[b"SPREAD"])) if b"SPREAD" in given else None
+    except ValueError as error:
+        raise CommandError(f"ERR Invalid SPREAD: {error}") from error
+    return Change(ChangeKind.SHAPE, Shape(*values), spread=spread)
 
 
 @command("CLUSTER DRAIN", "node-id", group="cluster", since="0.1.0", flags=_FLAGS)

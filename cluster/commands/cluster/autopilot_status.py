@@ -30,7 +30,8 @@ def _wanted(core: Core) -> Shape:
 
 def shape_reply(core: Core) -> Reply:
     shape = _wanted(core)
-    return {b"shards": shape.shards, b"replicas": shape.replicas, b"nodes": shape.nodes}
+    spread = str(core.management.spread).encode()
+    return {b"shards": shape.shards, b"replicas": shape.replicas, b"nodes": shape.nodes, b"spread": spread}
 
 
 def status_reply(core: Core, origin: ClientOrigin | None = None) -> Reply:
@@ -56,7 +57,7 @@ def status_reply(core: Core, origin: ClientOrigin | None = None) -> Reply:
         b"cluster-state": b"ok" if core.is_ok else b"fail",
         b"myself": core.me.node_id.encode(),
     }
-    if core.settings.unsharded:
+    if core.voters.include_replicas:
         reply[b"voters"] = [node_id.encode() for node_id in core.voters.ids]
     if origin is not None:
         reply[b"members"] = _members_reply(core, origin)
@@ -147,15 +148,17 @@ def autopilot_fields(core: Core) -> dict[str, str | int]:
         "role": _role(me, not (me.is_replica or me.owned) and bool(core.members.replicas_of(me.node_id))),
     }
     named = {f"cluster_autopilot_{name}": value for name, value in fields.items()}
-    return named | {"cluster_spread_databases": str(core.management.spread)} | _voter_fields(core)
+    named["cluster_spread_databases"] = str(core.management.spread)
+    if not core.management.spread:
+        named["cluster_unsharded"] = 1
+    return named | _voter_fields(core)
 
 
 def _voter_fields(core: Core) -> dict[str, str | int]:
-    if not core.settings.unsharded:
+    if not core.voters.include_replicas:
         return {"cluster_voter_ids": " ".join(core.voters.ids)} if core.voters.keep_their_votes else {}
     voters = core.voters
     return {
-        "cluster_unsharded": 1,
         "cluster_voters": len(voters.ids),
         "cluster_voters_reachable": len(voters.ids) - len(voters.failing_ids),
         "cluster_voter_ids": " ".join(voters.ids),

@@ -56,7 +56,7 @@ class ChangeForwarder:
         saved = self._management.saved
         is_final = reply.term >= saved.term if reply.error else reply.revision <= saved.config.revision
         if is_final and reply.request_id in self.pending:
-            self._answer(reply.request_id, reply.error and f"ERR {reply.error}", reply.revision)
+            self._answer(reply.request_id, _with_code(reply.error), reply.revision)
 
     def deadline_ms(self) -> int | None:
         return min(each.due_ms for each in self.pending.values()) if self.pending else None
@@ -73,3 +73,7 @@ class ChangeForwarder:
 
     def _answer(self, request_id: int, error: str, revision: int) -> None:
         self._outbox.emit(ChangeAnswered(self.pending.pop(request_id).command.request_id, error, revision))
+
+
+def _with_code(error: str) -> str:
+    return error if not error or error.startswith("TRYAGAIN ") else f"ERR {error}"

@@ -28,8 +28,6 @@ from starling.protocol.gossip.autopilot_messages import ChangeRequest, Report
 from starling.protocol.gossip.autopilot_state import (
     WARNINGS_MAX,
     Activity,
-    Change,
-    ChangeKind,
     ClusterConfig,
     Progress,
     Record,
@@ -38,6 +36,7 @@ from starling.protocol.gossip.autopilot_state import (
 )
 from starling.protocol.gossip.shared_messages import EditRequest
 from starling.protocol.gossip.usage import Balancing
+from starling.protocol.spread import NONE_SPREAD, DatedSpread
 from starling.protocol.values import component
 
 MEMBERS_PER_MS = 10
@@ -65,7 +64,9 @@ class Coordinator:
             self._env, self._members, self._voters, self._management, self._messenger, self._witnesses,
             self._record,
         )  # fmt: skip
-        self.observer = Observer(self._env, self._members, self._voters, self._management, self.polling)
+        self.observer = Observer(
+            self._env, self._members, self._voters, self._management, self.polling, self._reporter
+        )
         self._editor = Editor(
             self._env, self._outbox, self._members, self._management, self._messenger, self._witnesses,
             self.polling, self._shared,
@@ -153,9 +154,15 @@ class Coordinator:
             return
         snapshot = self.observer.snapshot()
         has_reports = self._env.now_ms >= self._reports_due_ms or not self.observer.awaits_reports()
-        config, problem = self._next_config(snapshot, has_reports=has_reports)
+        reported, problem = self.observer.directives(), ""
+        shapes = [each for each in reported.values() if each is not None]
+        config, spread = record.config, snapshot.spread
+        if config.shape.shards and has_reports:
+            config, spread = self._requests.next_config(snapshot, shapes, self._env.now_ms)
+        if config == record.config and has_reports:
+            config, problem = self._follow_directives(snapshot, shapes, are_all=len(shapes) == len(reported))
         if config != record.config or self.polling.highest_revision > config.revision:
-            self._propose_config(record, config)
+            self._propose_config(replace(record, spread=DatedSpread(spread=spread)), config)
         elif self._open is not None:
             self._advance(record, self._open, snapshot)
         elif not config.shape.shards:
@@ -169,8 +176,10 @@ class Coordinator:
         plan = planner.plan(snapshot)
         if warning:
             plan = replace(plan, warnings=(warning, *plan.warnings))
-        if not record.config.is_paused and (plan.step is not None or plan.balancing != record.balancing):
-            self.polling.propose(replace(record, step=plan.step, balancing=plan.balancing))
+        spread = DatedSpread(spread=NONE_SPREAD) if plan.ends_spread else record.spread
+        planned = replace(record, step=plan.step, balancing=plan.balancing, spread=spread)
+        if not record.config.is_paused and planned != record:
+            self.polling.propose(planned)
         self._publish(record, plan)
 
     def _advance(self, record: Record, current: OpenStep, snapshot: Snapshot) -> None:
@@ -234,33 +243,25 @@ class Coordinator:
             )
         )
 
-    def _next_config(self, snapshot: Snapshot, *, has_reports: bool) -> tuple[ClusterConfig, str]:
-        """Returns the settings after the next change, and why the members' directives cannot be applied."""
-        reported = self.observer.directives()
-        shapes = [each for each in reported.values() if each is not None]
+    def _follow_directives(
+        self, snapshot: Snapshot, shapes: list[Shape], *, are_all: bool
+    ) -> tuple[ClusterConfig, str]:
+        """Returns the settings that the members' directives ask for, or why they cannot be applied."""
         config = snapshot.config
-        if (
-            config.shape.shards
-            and has_reports
-            and (changed := self._requests.next_config(snapshot, shapes, self._env.now_ms)) != config
-        ):
-            return changed, ""
         is_new = not config.revision and bool(self._management.cluster_id)
-        if not has_reports or (len(shapes) < len(reported) and not is_new):
+        if is_new:
+            wanted = config_rules.first_config(config, shapes, is_sharded=bool(snapshot.spread))
+        elif are_all:
+            wanted = config_rules.with_directives(config, shapes)
+        else:
             return config, ""
-        wanted = config_rules.with_directives(config, shapes, is_new=is_new)
         if wanted.shape == config.shape:
             return (wanted, "") if config.shape.shards else (config, _disagreement(shapes))
         if not (is_new or snapshot.is_settled):
             return config, "" if config.shape.shards else "waiting for the cluster to settle"
-        refusal = wanted.shape.shards and refusals.why_refused(
-            snapshot, Change(ChangeKind.SHAPE, wanted.shape)
-        )
-        return (
-            (config, f"cluster-shards and cluster-replicas are not applied: {refusal}")
-            if refusal
-            else (wanted, "")
-        )
+        if refusal := refusals.why_not_configurable(snapshot, wanted.shape):
+            return config, f"cluster-shards and cluster-replicas are not applied: {refusal}"
+        return wanted, ""
 
 
 def _disagreement(shapes: list[Shape]) -> str:

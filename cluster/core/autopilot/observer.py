@@ -5,12 +5,15 @@ from __future__ import annotations
 from collections import Counter
 from dataclasses import replace
 
+from starling.cluster.core.autopilot.reporter import Reporter
 from starling.cluster.core.autopilot.snapshot import Failure, Liveness, Member, Policy, Snapshot
 from starling.cluster.core.coordination.polling import Polling
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import parts
 from starling.protocol.gossip.autopilot_state import Shape, Step
+from starling.protocol.gossip.capabilities import GROWTH, ONE_DATABASE
 from starling.protocol.gossip.health import NodeHealth
+from starling.protocol.gossip.slotset import ALL_SLOTS
 from starling.protocol.values import component
 
 BACKOFF_MS = 1000
@@ -29,6 +32,7 @@ class Observer:
     _voters: parts.Voters
     _management: parts.Management
     _polling: Polling
+    _reporter: Reporter
 
     def __post_init__(self) -> None:
         self.current_from = 0
@@ -61,9 +65,30 @@ class Observer:
             if self._env.now_ms < at_ms + backoff_ms
         }
         is_settled = self._env.now_ms - self._changed_ms >= settings.settle_ms and not self.is_failing_over()
-        acks = settings.required_replicas
-        policy = Policy(settings.balance, settings.replace_after_ms, acks, settings.unsharded)
-        return Snapshot(members, record.config, policy, is_settled, record.balancing, failures)
+        policy = Policy(settings.balance, settings.replace_after_ms, settings.required_replicas)
+        return Snapshot(
+            members, record.config, policy, is_settled, record.balancing, failures, record.spread.spread,
+            self._spread_obstacle(), self._databases(),
+        )  # fmt: skip
+
+    def _spread_obstacle(self) -> str:
+        """Goes by this node's own state, because a report could predate a migration."""
+        if self._members.me.owned != ALL_SLOTS:
+            return "the coordinator does not own all slots"
+        if self._polling.record.step is not None:
+            return "a step of the autopilot has not ended"
+        if self._reporter.is_migrating:
+            return "a slot migration has not ended"
+        if self._reporter.is_importing:
+            return "`starling import` has not finished"
+        return "the list of voters has yet to be converted after the upgrade" if self._is_converting() else ""
+
+    def _is_converting(self) -> bool:
+        return self._voters.unsharded_list is not None
+
+    def _databases(self) -> int:
+        has_one = any(peer.supports(ONE_DATABASE) for peer in self._members.others)
+        return 1 if has_one else self._env.settings.databases
 
     def is_failing_over(self) -> bool:
         """Returns whether some voter has voted to replace a node that we still take for a primary, or a
@@ -102,6 +127,7 @@ class Observer:
 
     def _member(self, peer: Peer, machine: str) -> Member:
         report = self._polling.last_report(peer.node_id)
+        knows_growth = None if peer.capabilities is None else peer.supports(GROWTH)
         member = Member(
             peer.node_id,
             address=peer.client_address,
@@ -116,6 +142,7 @@ class Observer:
             is_seed=peer.node_id in self._management.seed_ids,
             liveness=Liveness.DOWN if peer.failed else Liveness.UNSURE,
             down_ms=self._env.now_ms - peer.failed_since_ms if peer.failed else 0,
+            knows_growth=peer is self._members.me or knows_growth,
         )
         if report is None:
             return member

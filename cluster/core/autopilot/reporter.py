@@ -49,6 +49,18 @@ class Reporter:
         """The time at which the coordinator counts as gone unless it polls again."""
         return self._heard_ms + COORDINATOR_LEASE_MS
 
+    @property
+    def is_migrating(self) -> bool:
+        """Whether this node has an open slot, or takes part in an atomic migration."""
+        slot_map = self._slot_map
+        has_open_slots = slot_map.own_migrations or slot_map.migrating or slot_map.importing
+        return bool(has_open_slots) or self._participant.status.is_migrating
+
+    @property
+    def is_importing(self) -> bool:
+        """Whether this primary is the target of an unfinished `starling import`."""
+        return bool(self._slot_map.replicated.import_stage and self._members.me.owned)
+
     def receive(self, poll: Poll) -> None:
         saved, latest = self._management.saved, self.poll
         if poll.config is not None:
@@ -94,12 +106,8 @@ class Reporter:
         self._messenger.send(poll.sender, report)
 
     def _condition(self) -> Condition:
-        settings, slot_map = self._settings, self._slot_map
+        settings = self._settings
         saved, participant = self._management.saved, self._participant
-        has_open_slots = bool(slot_map.own_migrations or slot_map.migrating or slot_map.importing)
-        is_importing = bool(
-            slot_map.replicated.import_stage and self._members.me.owned and not settings.unsharded
-        )
         return Condition(
             stored_term=saved.record.term,
             stored_number=saved.record.number,
@@ -112,7 +120,7 @@ class Reporter:
             busy_with=self._busy_with(),
             attached_step=saved.attached_step,
             in_sync=participant.in_sync(),
-            is_migrating=has_open_slots or is_importing or participant.status.is_migrating,
+            is_migrating=self.is_migrating or (self.is_importing and bool(self._management.spread)),
             step=participant.result,
             shared=self._shared.store.status,
         )

@@ -24,6 +24,7 @@ from starling.cluster.core.coordination.polling import Polling
 from starling.cluster.core.coordination.voters import Messenger
 from starling.protocol.gossip.autopilot_messages import ChangeReply, ChangeRequest
 from starling.protocol.gossip.autopilot_state import KEEP, Change, ChangeKind, ClusterConfig, Shape
+from starling.protocol.spread import Spread
 from starling.protocol.values import value
 
 REMEMBERED_MAX = 4 * PENDING_MAX
@@ -82,10 +83,13 @@ class ChangeRequests:
             if before.shape.shards and count != getattr(before.shape, name):
                 self._set_at[name] = after.revision
 
-    def next_config(self, snapshot: Snapshot, directives: list[Shape], now_ms: int) -> ClusterConfig:
-        """Answers the decided requests, and returns the settings after the next one that is accepted.
+    def next_config(
+        self, snapshot: Snapshot, directives: list[Shape], now_ms: int
+    ) -> tuple[ClusterConfig, Spread]:
+        """Answers the decided requests, and returns the settings and the spread databases after the next one
+        that is accepted.
 
-        The caller must have those settings agreed before it calls again.
+        The caller must have those agreed before it calls again.
         """
         for key, request in list(self._waiting.items()):
             if key not in self._decisions:
@@ -93,7 +97,7 @@ class ChangeRequests:
                     del self._decisions[next(iter(self._decisions))]
                 self._decisions[key], config = self._decide(request, snapshot, directives, now_ms)
                 if config != snapshot.config:
-                    return config
+                    return config, request.change.spread or snapshot.spread
             if (decision := self._decisions[key]) is not None:
                 if now_ms < decision.answer_by_ms and not self._polling.has_spread(decision.revision):
                     continue
@@ -102,26 +106,25 @@ class ChangeRequests:
                 )
                 self._messenger.send(request.sender, reply)
             del self._waiting[key]
-        return snapshot.config
+        return snapshot.config, snapshot.spread
 
     def _decide(
         self, request: ChangeRequest, snapshot: Snapshot, directives: list[Shape], now_ms: int
     ) -> tuple[_Decision | None, ClusterConfig]:
         config, settings = snapshot.config, _settings(request.change)
         change = config_rules.completed(request.change, config)
-        wanted = config_rules.with_change(config, change, directives)
-        if wanted != config:
-            if error := refusals.why_refused(snapshot, change):
-                return _Decision(config.revision, error), config
-            set_at = max(self._set_at.get(each, self._unknown_up_to) for each in settings)
-            if request.revision < set_at:
-                return None, config
+        wanted = config_rules.with_change(config, request.change, directives)
+        is_checked = wanted != config or change.spread is not None
+        if is_checked and (error := refusals.why_refused(snapshot, change)):
+            return _Decision(config.revision, error), config
         revision = self._polling.next_revision
-        if wanted == config:
-            if now_ms < self._shared_until_ms:
-                revision = config.revision
-            else:
-                self._shared_until_ms = now_ms + SHARED_REVISION_MS
+        if wanted != config or change.spread not in (None, snapshot.spread):
+            if request.revision < max(self._set_at.get(each, self._unknown_up_to) for each in settings):
+                return None, config
+        elif now_ms < self._shared_until_ms:
+            revision = config.revision
+        else:
+            self._shared_until_ms = now_ms + SHARED_REVISION_MS
         self._set_at.update(dict.fromkeys(settings, revision))
         return _Decision(revision, answer_by_ms=now_ms + SPREAD_MS), replace(wanted, revision=revision)
 
@@ -129,5 +132,6 @@ class ChangeRequests:
 def _settings(change: Change) -> list[str]:
     """Returns what a change sets: parts of the shape, whether a node is drained, or the pause."""
     if change.kind is ChangeKind.SHAPE:
-        return [name for name, count in asdict(change.shape).items() if count != KEEP]
+        parts = [name for name, count in asdict(change.shape).items() if count != KEEP]
+        return parts if change.spread is None else [*parts, "spread"]
     return [change.node_id if change.kind in (ChangeKind.DRAIN, ChangeKind.UNDRAIN) else "paused"]

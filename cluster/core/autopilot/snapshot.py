@@ -9,6 +9,7 @@ from enum import Enum, auto
 from starling.protocol.gossip.autopilot_state import ClusterConfig, Step
 from starling.protocol.gossip.health import DEFAULT_PRIORITY, IndexState
 from starling.protocol.gossip.usage import NO_USAGE, Balancing, Usage
+from starling.protocol.spread import ALL_SPREAD, Spread
 from starling.protocol.values import value
 
 
@@ -36,6 +37,7 @@ class Member:
     - `is_seed`: it has answered at an entry of the coordinator's cluster-seeds.
     - `down_ms`: how long it has been FAIL.
     - `no_failover`: it must not be promoted, because of its directives or its health.
+    - `knows_growth`: it has the capability GROWTH, or None if it has yet to say.
 
     From its reports:
     - `balance`: its cluster-balance.
@@ -68,6 +70,7 @@ class Member:
     is_migrating: bool = False
     usage: Usage = NO_USAGE
     busy_with: str = ""
+    knows_growth: bool | None = True
 
 
 @value
@@ -77,7 +80,6 @@ class Policy:
     balance: str = "slots"
     replace_after_ms: int = 300_000
     write_acks: int = 0
-    unsharded: bool = False
 
 
 @value
@@ -96,6 +98,9 @@ class Snapshot:
     - `is_settled`: no member has joined, failed or come back for cluster-settle-ms.
     - `balancing`: the value that the planner returned with the last step. A new shape sets it too.
     - `failures`: the recently failed steps, by their `node_id`. No other step is planned for such a node.
+    - `spread`: the spread databases.
+    - `spread_obstacle`: what the coordinator must finish before those can change, or "".
+    - `databases`: the number of databases that all members have.
     """
 
     members: tuple[Member, ...]
@@ -104,17 +109,22 @@ class Snapshot:
     is_settled: bool = True
     balancing: Balancing = Balancing.IDLE
     failures: Mapping[str, Failure] = field(default_factory=dict)
+    spread: Spread = ALL_SPREAD
+    spread_obstacle: str = ""
+    databases: int = 16
 
 
 @value
 class Plan:
     """The next step, or else the `reason` to wait. With neither, the cluster is stable.
 
-    An urgent step cancels a slot migration that is running. The other fields are as in Progress and Record.
+    An urgent step cancels a slot migration that is running. With `ends_spread`, all databases become whole.
+    The other fields are as in Progress and Record.
     """
 
     step: Step | None = None
     is_urgent: bool = False
+    ends_spread: bool = False
     reason: str = ""
     warnings: tuple[str, ...] = ()
     balancing: Balancing = Balancing.IDLE

@@ -137,9 +137,12 @@ class Mover:
         that is still building its indexes would look light and attract slots.
         """
         slots, count = self._meter.slots(), self._server.databases[0].slot_count
-        if not (per_key := index_bytes_per_key(self._server)):
-            return slots
-        sizes = {slot: size + per_key * count(slot) for slot, size in slots.sizes.items()}
+        per_key = index_bytes_per_key(self._server) if self._server.is_spread(0) else 0
+        sizes = {
+            slot: size + (per_key and per_key * count(slot))
+            for slot, size in slots.sizes.items()
+            if not slots.is_pinned(slot)
+        }
         return slots._replace(sizes=sizes)
 
     def _limited(self, step: Step) -> Move:

@@ -18,18 +18,26 @@ from starling.protocol.gossip.usage import (
     Move,
     Weights,
 )
+from starling.protocol.spread import HOME_SLOT
 
 HEAVY_SLOTS_PER_SHARD = 20
 """A slot is *heavy* if it has more than a twentieth of its shard's weight."""
 
 
 class ShardSlots(NamedTuple):
-    """A primary's slots. `owned` is a bitmap, and a slot that a mapping lacks counts as 0."""
+    """A primary's slots. `owned` is a bitmap, and a slot that a mapping lacks counts as 0.
+
+    With `is_home`, it has the whole databases, so HOME_SLOT never moves.
+    """
 
     owned: int
     weights: Mapping[int, int]
     sizes: Mapping[int, int]
     resting: Collection[int] = frozenset()
+    is_home: bool = False
+
+    def is_pinned(self, slot: int) -> bool:
+        return self.is_home and slot == HOME_SLOT
 
 
 def summarize(slots: ShardSlots, uncertainty: int) -> Weights:
@@ -40,6 +48,8 @@ def summarize(slots: ShardSlots, uncertainty: int) -> Weights:
     movable = weights
     if max(sizes.values(), default=0) > MOVE_BYTES_MAX:
         movable = {slot: weight for slot, weight in weights.items() if sizes.get(slot, 0) <= MOVE_BYTES_MAX}
+    if slots.is_home:
+        movable = {slot: weight for slot, weight in movable.items() if slot != HOME_SLOT}
     summary = rested = _movable(movable.values(), total)
     if slots.resting:
         rested = _movable([weight for slot, weight in movable.items() if slot not in slots.resting], total)
@@ -55,8 +65,8 @@ def _movable(weights: Collection[int], total: int) -> Movable:
 
 def choose_slots(slots: ShardSlots, target_owned: int, move: Move) -> list[int]:
     """Returns the slots to move to the primary that owns the bitmap `target_owned`. There may be none."""
-    order = list(_in_order(slots.owned, target_owned))
-    count_max = len(order) - (not move.may_empty)
+    order = [slot for slot in _in_order(slots, target_owned) if not slots.is_pinned(slot)]
+    count_max = len(order) - (not (move.may_empty or slots.is_home))
     if move.only_rested and slots.resting:
         order = [slot for slot in order if slot not in slots.resting]
     small = [slot for slot in order if slots.sizes.get(slot, 0) <= move.max_bytes]
@@ -72,19 +82,19 @@ def choose_slots(slots: ShardSlots, target_owned: int, move: Move) -> list[int]:
     return chosen[: max(count_max, 0)]
 
 
-def _in_order(owned: int, target_owned: int) -> Iterator[int]:
+def _in_order(slots: ShardSlots, target_owned: int) -> Iterator[int]:
     """Lists the slots so that moving any number of the first ones leaves few ranges.
 
     Ranges that touch the target's come first, starting at that end. Short ranges precede long ones, because
     they move whole.
     """
     ranked = []
-    for first, last in slotset.to_ranges(owned):
+    for first, last in slotset.to_ranges(slots.owned):
         below = first > 0 and slotset.contains(target_owned, first - 1)
         above = slotset.contains(target_owned, last + 1)
         # A range at an end of the slot space has no neighbor there, which could take the adjacent slots
         # later.
-        ascends = below or (not above and last == slotset.SLOTS - 1)
+        ascends = below or (not above and last == slotset.SLOTS - 1 and not slots.is_pinned(first))
         walk = range(first, last + 1) if ascends else range(last, first - 1, -1)
         ranked.append((-below - above, len(walk), first, walk))
     return chain.from_iterable(each[-1] for each in sorted(ranked))

@@ -9,6 +9,8 @@ The method depends on cluster-balance:
   usually a wait for a CPU.
 - Otherwise it reads `used_memory` once a second. With `maxmemory` and at most 2,000 keys it also sweeps,
   since that figure is then mostly overhead.
+
+Whole databases count as part of HOME_SLOT.
 """
 
 from __future__ import annotations
@@ -28,8 +30,11 @@ from starling.cluster.node.runtime.background import Background
 from starling.cluster.node.world import World
 from starling.cluster.server.migration.slot_keys import slot_counter, used_databases
 from starling.cluster.server.server import Server
+from starling.cluster.store.keyspace import Keyspace
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.usage import METRICS, Metric, Usage, Weights
+from starling.protocol.keyslot import SLOTS
+from starling.protocol.spread import HOME_SLOT
 
 INTERVAL_MS = 1000
 """The shortest time between two measurements of one kind."""
@@ -80,6 +85,7 @@ class UsageMeter:
         self._background = background
         self._metric = Metric.SLOTS
         self._owned = 0
+        self._spread = server.spread
         self.sizes: dict[int, int] = {}
         self._load = SlotLoad()
         self._weights: Weights | None = None
@@ -135,7 +141,8 @@ class UsageMeter:
         self._follow_changes()
         weights = self._load.averages if self._metric is Metric.LOAD else self.sizes
         resting = frozenset(slot for _, slots in self._rests for slot in slotset.to_slots(slots))
-        return ShardSlots(self._owned, weights, self.sizes, resting)
+        is_home = self._spread.has_whole and slotset.contains(self._owned, HOME_SLOT)
+        return ShardSlots(self._owned, weights, self.sizes, resting, is_home)
 
     def record_misfit(self, size_bytes: int) -> None:
         """Notes that a move failed for lack of this much room, so that the coordinator does not repeat it."""
@@ -148,6 +155,7 @@ class UsageMeter:
         inputs = (
             self._server.dirty, self._key_count(), self._core.me.owned, self._weights, self._needed,
             self._is_sweeping, options.cluster_balance, options.maxmemory, options.maxmemory_policy,
+            self._server.spread,
         )  # fmt: skip
         if inputs != self._inputs or options.cluster_balance == "load":
             self._inputs, self._changed_ms = inputs, now_ms
@@ -179,14 +187,16 @@ class UsageMeter:
             self._start_sweep()
 
     def _follow_changes(self) -> None:
-        """Adjusts to other slots or another cluster-balance, so that no report describes an earlier state."""
-        owned = self._core.me.owned
+        """Adjusts to other slots, spread databases or cluster-balance, so that no report describes an earlier
+        state.
+        """
+        owned, spread = self._core.me.owned, self._server.spread
         metric = METRICS[self._server.options.cluster_balance]
-        if owned == self._owned and metric is self._metric:
+        if owned == self._owned and metric is self._metric and spread == self._spread:
             return
         now_ms, gained = self._world.now_ms(), slotset.without(owned, self._owned)
-        if metric is not self._metric:
-            self._load, self._unswept = SlotLoad(), owned
+        if metric is not self._metric or spread != self._spread:
+            self._load, self._unswept, self._spread = SlotLoad(), owned, spread
         if metric is Metric.LOAD:
             self._load.own(owned, self._server.slot_stats.cpu_ns, now_ms)
         if lost := slotset.without(self._owned, owned):
@@ -284,14 +294,23 @@ class UsageMeter:
 
     def with_keys(self, slots: Iterable[int]) -> Iterator[int]:
         """Yields those of the slots that have keys, or had some when they were last measured."""
-        count = slot_counter(self._server.databases)
-        return (slot for slot in slots if slot in self.sizes or count(slot))
+        count, has_whole = slot_counter(self._databases(are_spread=True)), self._spread.has_whole
+        return (
+            slot for slot in slots if slot in self.sizes or count(slot) or (has_whole and slot == HOME_SLOT)
+        )
+
+    def _databases(self, *, are_spread: bool) -> list[Keyspace]:
+        server = self._server
+        return [each for index, each in enumerate(server.databases) if server.is_spread(index) == are_spread]
 
     def measure(self, slot: int) -> Generator[None, None, int]:
         """Measures a slot in steps, updates `sizes`, and returns its bytes."""
         size_bytes = 0
-        for database in used_databases(self._server.databases):
+        for database in used_databases(self._databases(are_spread=True)):
             size_bytes += yield from measure_slot(database, slot)
+        for database in used_databases(self._databases(are_spread=False)) if slot == HOME_SLOT else ():
+            for table in filter(database.slot_count, range(SLOTS)):
+                size_bytes += yield from measure_slot(database, table)
         if size_bytes and slotset.contains(self._owned, slot):
             self.sizes[slot] = size_bytes
         else:

@@ -15,6 +15,7 @@ from contextlib import suppress
 from starling.protocol.error_texts import (
     without_countdown,
 )
+from starling.protocol.spread import Spread
 from starling.tools.lib.client.connection import (
     NO_AUTH,
     Access,
@@ -94,10 +95,16 @@ class Control:
     def close(self) -> None:
         self.client.close()
 
-    def scale(self, shards: int | None = None, replicas: int | None = None, nodes: int | None = None) -> None:
+    def scale(
+        self,
+        shards: int | None = None,
+        replicas: int | None = None,
+        nodes: int | None = None,
+        spread: Spread | None = None,
+    ) -> None:
         """Sets the given parts of the shape."""
-        given = {"SHARDS": shards, "REPLICAS": replicas, "NODES": nodes}
-        options = [(name, value) for name, value in given.items() if value is not None]
+        given = {"SHARDS": shards, "REPLICAS": replicas, "NODES": nodes, "SPREAD": spread}
+        options = [(name, str(value)) for name, value in given.items() if value is not None]
         self._change("SHAPE", "SET", *(arg for option in options for arg in option))
 
     def drain(self, node_id: str) -> None:

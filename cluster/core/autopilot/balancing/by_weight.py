@@ -20,6 +20,7 @@ from starling.protocol.gossip.usage import (
     Movable,
     Weights,
 )
+from starling.protocol.spread import HOME_SLOT, Spread
 
 
 class Thresholds(NamedTuple):
@@ -44,7 +45,10 @@ class Shard(NamedTuple):
 class Scale:
     """Compares the shards that stay by `metric`. `incoming` is the weight of those that leave."""
 
-    def __init__(self, metric: Metric, shards: Sequence[Shard], incoming: int, headroom: Headroom) -> None:
+    def __init__(
+        self, metric: Metric, shards: Sequence[Shard], incoming: int, headroom: Headroom, spread: Spread
+    ) -> None:
+        self._spread = spread
         self._metric = metric
         self._name = metric.name.lower()
         self._shards = shards
@@ -76,7 +80,7 @@ class Scale:
         share = self._thresholds.start if balancing is Balancing.IDLE else self._thresholds.stop
         tolerance = share * self._mean + self._uncertainty
         only_rested = balancing is not Balancing.RESHAPING
-        warnings = [self._heavy_slot(each) for each in self._shards if self._is_high(each.weights.heaviest)]
+        warnings = [self._heavy_slot(each) for each in self._shards if self._has_heavy_slot(each.weights)]
         reason, shards = "", list(self._shards)
         # Each round sets aside the shards that cannot give or take, so that the rest are still evened out.
         while len(shards) > 1:
@@ -109,7 +113,8 @@ class Scale:
         if not self._uncertainty:
             return False
         shards = [Shard(primary, replace(weights, uncertainty=0)) for primary, weights in self._shards]
-        return Scale(self._metric, shards, 0, self._headroom).even_out(Balancing.IDLE).step is not None
+        steady = Scale(self._metric, shards, 0, self._headroom, self._spread)
+        return steady.even_out(Balancing.IDLE).step is not None
 
     def _limit(self, source: Shard, target: Shard, level: int) -> int:
         """Returns the greatest weight whose move would be an improvement."""
@@ -141,6 +146,11 @@ class Scale:
 
     def _is_high(self, weight: int) -> bool:
         return weight > (1 + self._thresholds.start) * self._mean
+
+    def _has_heavy_slot(self, weights: Weights) -> bool:
+        """Whole databases are expected to be heavy, and get no warning."""
+        is_home = self._spread.has_whole and weights.heaviest_slot == HOME_SLOT
+        return self._is_high(weights.heaviest) and not is_home
 
     def _heavy_slot(self, shard: Shard) -> str:
         return (

@@ -15,6 +15,8 @@ moved recently.
   prevents passing a slot back and forth.
 - A shard whose heaviest slot exceeds the mean aims for that weight, and the others for their own mean. That
   prevents chasing an unreachable mean.
+- Whole databases weigh as slot 0, which their shard never reports as movable. That prevents planning a move
+  for which the source finds no slot.
 - Thresholds widen by twice the growth between two sweeps, or by the distance between the average and median
   load. That prevents mistaking measurements from different moments for imbalance.
 - A report must cover as many slots as the primary owns now. That prevents repeating a move.
@@ -40,6 +42,7 @@ from starling.cluster.core.autopilot.planning.shards import is_up
 from starling.cluster.core.autopilot.snapshot import Liveness, Member, Plan, Snapshot
 from starling.protocol.gossip.autopilot_state import Step
 from starling.protocol.gossip.usage import METRICS, Balancing, Metric
+from starling.protocol.spread import Spread
 
 
 def plan_move(snapshot: Snapshot, staying: Sequence[Member], leaving: Sequence[Member] = ()) -> Plan:
@@ -93,7 +96,7 @@ def _choose(
             if each.usage.metric is not metric or not _measured([each]):
                 return Plan(reason=f"{each.address} is measuring the {setting} of its slots")
         if _has_weight(metric, staying, leaving):
-            return _by_weight(metric, staying, leaving, balancing, headroom)
+            return _by_weight(metric, staying, leaving, balancing, headroom, snapshot.spread)
     is_wanted = setting == "slots" and (balancing is Balancing.EVENING or by_slots.is_uneven(staying))
     plan = Plan()
     if is_wanted or balancing is Balancing.RESHAPING:
@@ -134,9 +137,10 @@ def _by_weight(
     leaving: Sequence[Member],
     balancing: Balancing,
     headroom: Headroom,
+    spread: Spread,
 ) -> Plan:
     sources = _measured(leaving)
-    scale = Scale(metric, _measured(staying), sum(each.weights.total for each in sources), headroom)
+    scale = Scale(metric, _measured(staying), sum(each.weights.total for each in sources), headroom, spread)
     if sources:
         plan = scale.empty(max(sources, key=lambda each: each.weights.total))
         return plan if plan.step else by_slots.empty_shards(staying, leaving, headroom)

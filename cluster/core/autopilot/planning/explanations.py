@@ -94,8 +94,8 @@ def warnings(survey: Survey) -> Iterator[str]:
     acks = survey.snapshot.policy.write_acks
     if acks > survey.shape.replicas:
         yield f"cluster-write-acks is {acks}, but the shape has {_counted(survey.shape.replicas, 'replica')}"
-    if survey.shape.is_unsharded and survey.shard_size < VOTERS_MIN:
-        yield f"the shape has {_counted(survey.shard_size, 'voter')}, but a failover needs {VOTERS_MIN}"
+    if survey.shape.size < VOTERS_MIN:
+        yield f"the shape has {_counted(survey.shape.size, 'voter')}, but a failover needs {VOTERS_MIN}"
     with_keys = [
         each
         for each in survey.idle
@@ -115,17 +115,17 @@ def warnings(survey: Survey) -> Iterator[str]:
 def _zone_warnings(survey: Survey) -> Iterator[str]:
     if len({each.zone for each in survey.snapshot.members if is_up(each)}) < 2:
         return
-    if survey.shape.is_unsharded:
-        voters = Counter(zone for shard in survey.kept if not survey.surplus(shard) for zone in shard.zones)
-        if voters.total() >= VOTERS_MIN:
-            yield from _crowded_zones(survey, voters, voters.total(), "voters")
-        return
     confined = [shard for shard in survey.kept if len(shard.zones) > 1 and len(set(shard.zones)) == 1]
-    if confined:
+    if confined and survey.shape.shards > 1:
         others = f", like {_counted(len(confined) - 1, 'other shard')}" if confined[1:] else ""
         yield f"{confined[0].name} lies within {survey.zone_name(confined[0].zones[0])}{others}"
-    shards = len(survey.final) + survey.unstarted
-    yield from _crowded_zones(survey, survey.primaries_in_zone, shards, "primaries")
+    if not survey.members_vote:
+        shards = len(survey.final) + survey.unstarted
+        yield from _crowded_zones(survey, survey.primaries_in_zone, shards, "primaries")
+    elif not any(map(survey.surplus, survey.final)):
+        voters = Counter(zone for shard in survey.final for zone in shard.zones)
+        if voters.total() >= VOTERS_MIN and not survey.unstarted:
+            yield from _crowded_zones(survey, voters, voters.total(), "voters")
 
 
 def _crowded_zones(survey: Survey, in_zone: Counter[str], total: int, noun: str) -> Iterator[str]:

@@ -6,7 +6,7 @@ from collections import Counter, deque
 from collections.abc import Sequence
 
 from starling.cluster.core.autopilot.planning.hosts import hosts_as_zones
-from starling.cluster.core.autopilot.planning.spread import Spread, confinement_limits, primaries_max
+from starling.cluster.core.autopilot.planning.spread import ZoneSpread, confinement_limits, primaries_max
 from starling.cluster.core.autopilot.snapshot import Member
 from starling.protocol.gossip.autopilot_state import Shape
 
@@ -26,9 +26,9 @@ def first_layout(nodes: Sequence[Member], shape: Shape) -> tuple[tuple[str, ...]
     ranked = sorted(hosts_as_zones(nodes) or nodes, key=seniority)
     staying = [node for node in ranked if not 0 < shape.nodes <= node.ordinal]
     usable = staying if len(staying) >= shape.size else ranked
-    if shape.is_unsharded:
-        return (tuple(node.node_id for node in _choose_voters(usable, shape.size)),)
-    seated = _choose_members(usable, shape)
+    seated = _choose_voters(usable, shape.size) if shape.members_vote else _choose_members(usable, shape)
+    if shape.shards == 1:
+        return (tuple(node.node_id for node in seated),)
     shards = [[primary] for primary in _choose_voters(seated, shape.shards)]
     primary_ids = {shard[0].node_id for shard in shards}
     _add_replicas(shards, [node for node in seated if node.node_id not in primary_ids], shape.replicas)
@@ -56,21 +56,22 @@ def _choose_members(ranked: list[Member], shape: Shape) -> list[Member]:
 
 
 def _choose_voters(seated: list[Member], count: int) -> list[Member]:
-    """Takes the first nodes, but from each zone only a minority if that is possible."""
+    """Takes the first nodes, but from each zone only a minority, or else as few as possible."""
     in_zone: Counter[str] = Counter()
-    taken: list[Member] = []
-    skipped: list[Member] = []
+    crowding = {}
     for node in seated:
         in_zone[node.zone] += 1
-        (taken if in_zone[node.zone] <= primaries_max(count) else skipped).append(node)
-    return sorted((taken + skipped)[:count], key=seniority)
+        crowding[node.node_id] = max(in_zone[node.zone], primaries_max(count))
+    return sorted(sorted(seated, key=lambda node: crowding[node.node_id])[:count], key=seniority)
 
 
 def _add_replicas(shards: list[list[Member]], replicas: list[Member], per_shard: int) -> None:
     waiting: dict[str, deque[Member]] = {}
     for node in replicas:
         waiting.setdefault(node.zone, deque()).append(node)
-    spread = Spread([(shard[0].zone,) for shard in shards], (node.zone for node in replicas), 1 + per_shard)
+    spread = ZoneSpread(
+        [(shard[0].zone,) for shard in shards], (node.zone for node in replicas), 1 + per_shard
+    )
     for shard in shards * per_shard:
         zones = tuple(node.zone for node in shard)
         preferred = sorted(waiting, key=lambda zone: (zones.count(zone), -len(waiting[zone])))

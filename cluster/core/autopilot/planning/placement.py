@@ -49,7 +49,7 @@ def ranked_spares(survey: Survey, shard: Shard, spares: Sequence[Member]) -> lis
         is_substitute = any(
             0 <= spare.ordinal == each.ordinal or "" != spare.machine == each.machine for each in dead
         )
-        plenty = survey.spread.free[spare.zone]
+        plenty = survey.zone_spread.free[spare.zone]
         restores = spare.zone not in vacated, survey.members_in_zone[spare.zone] if "" in vacated else 0
         return (
             not is_substitute,
@@ -76,7 +76,7 @@ def choose_pair(survey: Survey, shards: Sequence[Shard]) -> tuple[Shard, Member]
         for zones, shard in distinct.items()
         for spare in ranked_spares(survey, shard, survey.spares)
     )
-    zones, zone = survey.spread.best_addition(islice(choices, CHOICES_MAX))
+    zones, zone = survey.zone_spread.best_addition(islice(choices, CHOICES_MAX))
     in_zone = [spare for spare in survey.spares if spare.zone == zone]
     return distinct[zones], ranked_spares(survey, distinct[zones], in_zone)[0]
 
@@ -96,7 +96,7 @@ def choose_surplus(survey: Survey, shard: Shard, joining: Sequence[Member] = ())
     for zone in {each.zone for each in candidates}:
         zones = [*shard.zones, *(each.zone for each in joining)]
         zones.remove(zone)
-        risks[zone] = survey.spread.risk_after(shard.zones, tuple(zones))
+        risks[zone] = survey.zone_spread.risk_after(shard.zones, tuple(zones))
     chosen = min(
         sorted(candidates, key=seniority, reverse=True),
         key=lambda each: (

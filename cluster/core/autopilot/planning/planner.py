@@ -18,6 +18,7 @@ In order of priority:
 9. Form a missing shard, if there are nodes for a whole one.
 10. Fail over out of a zone with too many primaries.
 11. Move slots for a retiring, new or uneven shard, if every primary is up and no replica is syncing.
+12. With the shape of one shard, make all databases whole once no keys are left on other shards.
 
 Only rule 1 acts before the cluster has settled, or while a member is PFAIL or has not reported. Only attach
 steps start during a migration. A member leaves a shard with slots only if the shape's number of other
@@ -31,7 +32,7 @@ from dataclasses import replace
 from itertools import chain
 from typing import Final
 
-from starling.cluster.core.autopilot.planning import explanations, repair, scaling, shrinking, zones
+from starling.cluster.core.autopilot.planning import explanations, refusals, repair, scaling, shrinking, zones
 from starling.cluster.core.autopilot.planning.shards import is_up
 from starling.cluster.core.autopilot.planning.survey import Survey
 from starling.cluster.core.autopilot.snapshot import Plan, Snapshot
@@ -61,6 +62,8 @@ def plan(snapshot: Snapshot) -> Plan:
         return Plan()
     survey = Survey(snapshot)
     decision = _decide(survey)
+    if snapshot.config.shape.shards == 1 and snapshot.spread and decision.step is None:
+        decision = _end_spread(survey, decision)
     in_shards = chain(survey.orphans, *(shard.members for shard in survey.shards))
     return replace(
         decision,
@@ -100,6 +103,19 @@ def _decide(survey: Survey) -> Plan:
         explanations.absences(survey),
     )
     return replace(decision, reason=next(filter(None, reasons), ""))
+
+
+def _end_spread(survey: Survey, decision: Plan) -> Plan:
+    """A former shard must first delete its keys, which it does only in the databases that are spread."""
+    snapshot = survey.snapshot
+    obstacle = (
+        explanations.silence(survey)
+        or explanations.migration(survey)
+        or snapshot.spread_obstacle
+        or refusals.why_too_old(snapshot.members).removeprefix("TRYAGAIN ")
+    )
+    reason = decision.reason or obstacle or "waiting for all databases to become whole"
+    return replace(decision, reason=reason, ends_spread=not obstacle)
 
 
 class _Gate:

@@ -18,10 +18,10 @@ def start_shards(survey: Survey) -> Iterator[Step]:
     if not survey.unstarted or not survey.shape.replicas or len(survey.spares) < 2:
         return
     # Members that are about to be released may be in better zones than the present spares.
-    if any(survey.surplus(shard) and not survey.is_leaving(shard.primary) for shard in survey.final):
+    if any(map(survey.may_shrink, survey.final)):
         return
     (primary,) = _new_primaries(survey, 1)
-    spread, first = survey.spread, (primary.zone,)
+    spread, first = survey.zone_spread, (primary.zone,)
     spread.change((), first)
     others = sorted(
         (spare for spare in survey.spares if spare is not primary),
@@ -50,7 +50,7 @@ def _new_primaries(survey: Survey, count: int) -> list[Member]:
 
 def move_slots(survey: Survey) -> Plan | None:
     """Empties the retiring shards, fills the new ones, and balances. Returns None if no slots may move."""
-    if survey.shape.is_unsharded:
+    if not survey.snapshot.spread or survey.shape.shards == len(survey.serving) == 1:
         return None
     if not survey.kept or not all(is_up(shard.primary) for shard in survey.serving):
         return None

@@ -45,8 +45,7 @@ def drain_replicas(survey: Survey) -> Iterator[Step]:
 def release_surplus(survey: Survey, *, is_urgent: bool = False) -> Iterator[Step]:
     """Takes a member out of a shard that has more than the shape asks for."""
     for shard in survey.final:
-        # A leaving primary hands over first, so that its only possible successor is not released.
-        if not survey.surplus(shard) or survey.is_leaving(shard.primary):
+        if not survey.may_shrink(shard):
             continue
         member, _ = choose_surplus(survey, shard)
         # The shard may have been kept for this seed, and without it could change fates with a retiring one.

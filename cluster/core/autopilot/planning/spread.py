@@ -10,7 +10,7 @@ it:
 
 The measure therefore ignores roles, and a failover never changes it. Nodes without a zone count as one zone.
 
-In an unsharded cluster the members vote, so the limit applies to them: no zone may have half of them.
+With fewer than three shards the members vote, so the limit applies to them: no zone may have half of them.
 """
 
 from __future__ import annotations
@@ -58,7 +58,7 @@ def confinement_limits(nodes: Counter[str], shards: int, shard_size: int) -> dic
     return limits
 
 
-class Spread:
+class ZoneSpread:
     """The zones of the shards' members, and of the `free` nodes that are in no shard."""
 
     def __init__(self, shards: Sequence[Zones], free: Iterable[str], shard_size: int) -> None:
@@ -129,13 +129,16 @@ class Spread:
                     yield group, limit, max(0, excess - outside), excess - fillable
 
 
-class VoterSpread(Spread):
-    """The spread of an unsharded cluster. Its risk counts the members beyond the limits of their zones."""
+class VoterSpread(ZoneSpread):
+    """The zones of one or two shards. In place of the groups, its risk counts the voters beyond the limits of
+    their zones.
+    """
 
     def risk(self) -> Risk:
-        most = primaries_max(self._shard_size)
+        most = primaries_max(self._shard_count * self._shard_size)
         excess = sum(max(0, count - most) for count in (self._nodes - self.free).values())
-        return Risk(excess, excess, 0, 0)
+        confined = super().risk() if self._shard_size > 1 else Risk(0, 0, 0, 0)
+        return Risk(confined.unexchanged_in_zone, confined.unfilled_in_zone, excess, excess)
 
 
 def _subsets(group: frozenset[str]) -> list[frozenset[str]]:

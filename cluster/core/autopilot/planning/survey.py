@@ -1,9 +1,10 @@
 """What the planner's rules need to know about a snapshot, computed once.
 
 A shard with slots is *kept* or *retiring*. One without is *forming*, from nodes that the kept shards do not
-need, or *leftover*. The shards with the most leaving members retire. Ties go to one that has clearly fewer
-slots, lies within one zone, has a dead member, has the fewest seeds, or has the fewest keys. The planner's
-own steps only confirm this order, so the choice holds from call to call.
+need, or *leftover*. The shards with the most leaving members retire, but never the one with the whole
+databases. Ties go to one that has clearly fewer slots, lies within one zone, has a dead member, has the
+fewest seeds, or has the fewest keys. The planner's own steps only confirm this order, so the choice holds
+from call to call.
 """
 
 from __future__ import annotations
@@ -14,9 +15,12 @@ from functools import cached_property
 
 from starling.cluster.core.autopilot.planning.hosts import hosts_as_zones
 from starling.cluster.core.autopilot.planning.shards import Shard, group_members, is_down, is_up
-from starling.cluster.core.autopilot.planning.spread import Spread, VoterSpread
+from starling.cluster.core.autopilot.planning.spread import VoterSpread, ZoneSpread
 from starling.cluster.core.autopilot.snapshot import Member, Snapshot
+from starling.protocol.gossip import slotset
+from starling.protocol.gossip.autopilot_state import SHARDS_MIN, VOTERS_MIN
 from starling.protocol.keyslot import SLOTS
+from starling.protocol.spread import HOME_SLOT
 
 
 class Survey:
@@ -74,6 +78,18 @@ class Survey:
     def surplus(self, shard: Shard) -> int:
         return max(0, len(shard.active) - self.shard_size)
 
+    def may_shrink(self, shard: Shard) -> bool:
+        """Returns whether a shard should lose a surplus member now."""
+        # A leaving primary hands over first, so that its only possible successor is not released.
+        if not self.surplus(shard) or self.is_leaving(shard.primary):
+            return False
+        if self.shape.shards == 1 or not self.shape.replicas or self.serving != [shard]:
+            return True
+        # A growing cluster keeps three voters until its second shard has slots, unless that needs the node.
+        others = len(self.free) + sum(len(each.active) for each in self.forming)
+        is_needed = bool(self.forming or self.unstarted) and others < self.shard_size
+        return len(shard.active) > VOTERS_MIN or is_needed
+
     def is_leaving(self, member: Member) -> bool:
         return member.node_id in self.leaving
 
@@ -88,11 +104,16 @@ class Survey:
         """Whether every slot has a live owner. If not, an orphan may hold the last copy of some keys."""
         return self.unassigned_slots <= 0 and not any(is_down(shard.primary) for shard in self.serving)
 
+    @property
+    def members_vote(self) -> bool:
+        """Whether the nodes suffice for so few shards that their replicas vote too."""
+        return len(self.final) + self.unstarted < SHARDS_MIN
+
     @cached_property
-    def spread(self) -> Spread:
+    def zone_spread(self) -> ZoneSpread:
         """The zones of the final shape's shards."""
         shards = [shard.zones for shard in self.final] + [()] * self.unstarted
-        kind = VoterSpread if self.shape.is_unsharded else Spread
+        kind = VoterSpread if self.members_vote else ZoneSpread
         return kind(shards, (each.zone for each in self.free), self.shard_size)
 
     @cached_property
@@ -138,7 +159,7 @@ class Survey:
         ranked = sorted(self.serving, key=self._cost_of_retiring)
         return ranked[count:], ranked[:count]
 
-    def _cost_of_retiring(self, shard: Shard) -> tuple[int, int, bool, bool, int, int, int]:
+    def _cost_of_retiring(self, shard: Shard) -> tuple[bool, int, int, bool, bool, int, int, int]:
         """Puts first the shards that would need the most work if they were kept, and then the smallest.
 
         The planner has no memory, so its own steps must only confirm the order: slots move from the retiring
@@ -150,6 +171,7 @@ class Survey:
         fifths_of_mean = round(5 * shard.primary.slots * len(self.serving) / SLOTS)
         is_confined = self.shape.replicas > 0 and len({each.zone for each in shard.members}) == 1
         return (
+            self.snapshot.spread.has_whole and slotset.contains(shard.primary.owned, HOME_SLOT),
             -sum(map(self.is_leaving, shard.members)),
             fifths_of_mean,
             not is_confined,

@@ -39,7 +39,7 @@ def exchange_members(survey: Survey) -> Iterator[Step]:
         survey.surplus(shard) or len(shard.active) < len(shard.placed) for shard in survey.final
     ):
         return
-    risk = survey.spread.risk()
+    risk = survey.zone_spread.risk()
     for shard, spare in islice(_promising_exchanges(survey), CHOICES_MAX):
         if choose_surplus(survey, shard, [spare])[1] < risk:
             yield attach(spare, shard, "spreading the shards over the zones")
@@ -54,11 +54,11 @@ def _promising_exchanges(survey: Survey) -> Iterator[tuple[Shard, Member]]:
     for shard in survey.final:
         if is_up(shard.primary) and not survey.vacancies(shard):
             complete.setdefault((shard.zones, shard.primary.zone), shard)
-    if survey.shape.is_unsharded:
+    if survey.members_vote:
         for shard in complete.values():
             yield from ((shard, spare) for spare in ranked_spares(survey, shard, survey.spares))
         return
-    groups = survey.spread.improvable_groups()
+    groups = survey.zone_spread.improvable_groups()
     for is_direct in (True, False):
         for group in groups:
             spares = [spare for spare in survey.spares if (spare.zone not in group) == is_direct]
@@ -77,7 +77,7 @@ def spread_primaries(survey: Survey) -> Iterator[Step]:
     most = primaries_max(len(survey.final) + survey.unstarted)
     primaries = survey.primaries_in_zone
     crowded = sorted(zone for zone in primaries if primaries[zone] > most)
-    if not crowded or survey.shape.is_unsharded:
+    if not crowded or survey.members_vote:
         return
     failovers: dict[str, dict[str, list[Shard]]] = {}
     for shard in survey.kept:

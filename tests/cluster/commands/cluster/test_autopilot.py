@@ -54,8 +54,9 @@ def test_an_unmanaged_cluster_has_a_status_but_no_info_fields() -> None:
         ("SHAPE SET SHARDS", b"syntax error"),
         ("SHAPE SET SHARDS 3 SHARDS 4", b"syntax error"),
         ("SHAPE SET ZONES 3", b"syntax error"),
-        ("SHAPE SET SHARDS 2", b"no majority"),
-        ("SHAPE SET SHARDS 16385", b"SHARDS must be from 3 to 16384"),
+        ("SHAPE SET SHARDS 0", b"SHARDS must be"),
+        ("SHAPE SET SHARDS 2 SPREAD -1", b"Invalid SPREAD"),
+        ("SHAPE SET SHARDS 16385", b"SHARDS must be from 1 to 16384"),
         ("SHAPE SET REPLICAS -1", b"REPLICAS must be from 0 to 64"),
         ("SHAPE SET REPLICAS one", b"REPLICAS must be"),
         (f"SHAPE SET NODES {KEEP}", b"NODES must be"),
@@ -111,7 +112,7 @@ def test_transactions_and_scripts_can_read_but_not_change() -> None:
     for line in ("MULTI", "CLUSTER SHAPE GET", "CLUSTER SHAPE SET SHARDS 4"):
         node.call(*line.split())
     reply = node.raw("EXEC")
-    assert reply.startswith(b"*2\r\n*6\r\n$6\r\nshards\r\n:3\r\n")
+    assert reply.startswith(b"*2\r\n*8\r\n$6\r\nshards\r\n:3\r\n")
     assert b"not possible in a transaction or script" in reply
     assert b"not possible in a" in node.call("EVAL", "return redis.call('CLUSTER', 'AUTOPILOT', 'PAUSE')", 0)
     assert node.changes == []
@@ -132,7 +133,16 @@ def test_a_spare_forwards_changes_and_shows_their_effect() -> None:
     cluster = stable_cluster(4, availability_zone="z")
     spare, coordinator = spare_of(cluster), coordinator_of(cluster)
     assert spare.call("CLUSTER", "SHAPE", "SET", "SHARDS", "5") == OK
-    assert spare.call("CLUSTER", "SHAPE", "GET") == [b"shards", 5, b"replicas", 0, b"nodes", 0]
+    assert spare.call("CLUSTER", "SHAPE", "GET") == [
+        b"shards",
+        5,
+        b"replicas",
+        0,
+        b"nodes",
+        0,
+        b"spread",
+        b"all",
+    ]
 
     def fields() -> dict[str, str]:
         return parse_fields(spare.call("CLUSTER", "INFO").decode().splitlines())

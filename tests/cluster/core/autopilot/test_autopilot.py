@@ -23,6 +23,7 @@ from starling.protocol.gossip.autopilot_messages import (
     Witness,
 )
 from starling.protocol.gossip.autopilot_state import (
+    KEEP,
     NO_RECORD,
     NO_SHAPE,
     Change,
@@ -229,19 +230,44 @@ def test_directives_that_nodes_had_at_a_scale_command_never_undo_it():
     five, four = Shape(5, 1), Shape(4, 1)
     config = ClusterConfig(shape=four, configured=(five,))
     config = config_rules.with_change(config, Change(ChangeKind.SHAPE, Shape(3, 1, 6)), [four, five])
-    config = config_rules.with_directives(config, [four, four], is_new=False)
+    config = config_rules.with_directives(config, [four, four])
     assert config.shape == Shape(3, 1, 6)
-    assert config_rules.with_directives(config, [Shape(3, 1)], is_new=False).shape == Shape(3, 1, 6)
-    assert config_rules.with_directives(config, [five, four], is_new=False) == config
-    assert config_rules.with_directives(config, [five, five], is_new=False).shape == five
+    assert config_rules.with_directives(config, [Shape(3, 1)]).shape == Shape(3, 1, 6)
+    assert config_rules.with_directives(config, [five, four]) == config
+    assert config_rules.with_directives(config, [five, five]).shape == five
+
+
+def test_each_part_of_the_shape_follows_its_own_directive():
+    config = ClusterConfig(shape=Shape(3, 1), configured=(Shape(3, 1),))
+    config = config_rules.with_change(config, Change(ChangeKind.SHAPE, Shape(5, KEEP, KEEP)), [Shape(3, 1)])
+    for files, expected in [
+        ([Shape(3, 2), Shape(3, 1)], Shape(5, 1)),
+        ([Shape(3, 2), Shape(6, 2)], Shape(5, 2)),
+        ([Shape(3, 2)], Shape(5, 2)),
+        ([Shape(4, 2)], Shape(4, 2)),
+    ]:
+        config = config_rules.with_directives(config, files)
+        assert config.shape == expected
+    config = config_rules.with_change(config, Change(ChangeKind.SHAPE, Shape(KEEP, 1, KEEP)), [Shape(4, 2)])
+    assert config_rules.with_directives(config, [Shape(3, 2)]).shape == Shape(3, 1)
+
+
+def test_the_first_files_of_a_grown_cluster_never_shrink_it():
+    one = Shape(1, 2)
+    config = config_rules.first_config(ClusterConfig(), [one, Shape(3, 1), Shape(3, 1)], is_sharded=False)
+    assert config.shape == one
+    config = config_rules.with_change(config, Change(ChangeKind.SHAPE, Shape(3, 1)), [one])
+    for files in (one, Shape(3, 1), Shape(1, 1)):
+        config = config_rules.with_directives(config, [files])
+        assert config.shape == Shape(3, 1)
 
 
 def test_a_member_without_the_directives_does_not_keep_the_autopilot_on_for_good():
     mixed = [Shape(3, 1), NO_SHAPE]
-    founded = config_rules.with_directives(ClusterConfig(), mixed, is_new=True)
+    founded = config_rules.first_config(ClusterConfig(), mixed, is_sharded=True)
     scaled = config_rules.with_change(CONFIG, Change(ChangeKind.SHAPE, Shape(4, 1)), mixed)
     for config in (founded, scaled):
-        assert config_rules.with_directives(config, [NO_SHAPE] * 2, is_new=False).shape == NO_SHAPE
+        assert config_rules.with_directives(config, [NO_SHAPE] * 2).shape == NO_SHAPE
 
 
 @pytest.mark.parametrize(("primary", "outcome"), [(2, Outcome.DONE), (1, Outcome.FAILED)])

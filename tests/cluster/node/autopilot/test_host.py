@@ -87,7 +87,7 @@ def test_a_restart_with_the_old_directives_keeps_the_new_shape():
     cluster.run(3000)
     assert cluster.hosts[0].node.core.management.config.shape == Shape(4, 1)
     cluster.configure("cluster-replicas", "0")
-    cluster.until(lambda: cluster.layout() == [0] * 3, 60_000)
+    cluster.until(lambda: cluster.layout() == [0] * 4, 60_000)
 
 
 @pytest.mark.parametrize("kind", [StepKind.ATTACH, StepKind.MOVE])

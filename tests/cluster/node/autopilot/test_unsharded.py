@@ -75,8 +75,10 @@ def test_the_voters_do_not_change_until_a_majority_has_the_autopilots_record(mon
 @pytest.mark.parametrize(
     ("line", "reason"),
     [
-        ("SHAPE SET SHARDS 3", "has exactly one shard"),
-        ("SHAPE SET SHARDS 2 REPLICAS 2", "has exactly one shard"),
+        ("SHAPE SET SHARDS 3", "no database is spread"),
+        ("SHAPE SET SHARDS 2 REPLICAS 2", "no database is spread"),
+        ("SHAPE SET SPREAD 1", "needs at least two shards"),
+        ("SHAPE SET SHARDS 2 SPREAD 16", "not all nodes have database 16"),
         ("SHAPE SET REPLICAS 0", "cluster-write-acks is 1"),
         ("ADDSLOTS 1", "always owns all slots"),
         ("DELSLOTS 1", "always owns all slots"),

@@ -14,7 +14,7 @@ def test_status_scale_drain_and_check(starling):
     shown = starling(cluster, f"status {FIRST}").out
     assert "unsharded, 1 primary with 2 replicas (3 nodes)" in shown
     assert f"Voters:      {', '.join(map(at, cluster.hosts[:3]))} (3 reachable, 2 needed)" in shown
-    assert "exactly one shard" in starling(cluster, f"scale {FIRST} --shards 3", code=1).err
+    assert "no database is spread" in starling(cluster, f"scale {FIRST} --shards 3", code=1).err
     for replicas in (4, 2):
         starling(cluster, f"scale {FIRST} --replicas {replicas} --wait", code=0)
         assert len(status_of(starling, cluster)["voters"]) == replicas + 1

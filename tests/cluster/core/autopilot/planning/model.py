@@ -7,6 +7,7 @@ from starling.cluster.core.autopilot.planning.planner import plan
 from starling.cluster.core.autopilot.snapshot import Liveness, Member, Policy, Snapshot
 from starling.protocol.gossip.autopilot_state import ClusterConfig, Shape, StepKind
 from starling.protocol.gossip.usage import Balancing
+from starling.protocol.spread import NONE_SPREAD
 
 DELAY_MS = Policy().replace_after_ms
 
@@ -95,7 +96,9 @@ class Model:
             for node_id, each in sorted(self.members.items())
         )
         config = ClusterConfig(shape=self.shape, drained=tuple(self.drained))
-        return Snapshot(members, config, balancing=self.balancing, **self.fields)
+        obstacle = "the coordinator does not own all slots" if len(self.shards()) > 1 else ""
+        fields = {"spread_obstacle": obstacle} | self.fields
+        return Snapshot(members, config, balancing=self.balancing, **fields)
 
     def plan(self):
         return plan(self.snapshot())
@@ -116,6 +119,8 @@ class Model:
             self.balancing = result.balancing
             if result.step:
                 self.apply(result.step)
+            elif result.ends_spread:
+                self.fields["spread"] = NONE_SPREAD
             elif self.syncing:
                 self.syncing.remove(min(self.syncing))
             else:

@@ -20,7 +20,8 @@ def reshape(model, shape):
     [
         (Shape(3, 1, 6), ""),
         (Shape(16384, 64), ""),
-        (Shape(2, 1), "a cluster needs at least 3 shards, so that a majority survives a failure"),
+        (Shape(2, 1), ""),
+        (Shape(1, 2), ""),
         (Shape(16385, 1), "a cluster has at most 16384 shards, one for each slot"),
         (Shape(3, 65), "a shard has at most 64 replicas"),
         (Shape(3, 0), "cluster-write-acks is 1, so the number of replicas cannot be 0"),

@@ -1,11 +1,10 @@
-"""Tests for the planner's zones and refusals in an unsharded cluster."""
+"""Tests for the planner's zones in an unsharded cluster."""
 
 import pytest
 
 from starling.cluster.core.autopilot.planning.layout import first_layout
-from starling.cluster.core.autopilot.planning.refusals import ONE_SHARD_ONLY, why_refused
-from starling.cluster.core.autopilot.snapshot import Member, Policy
-from starling.protocol.gossip.autopilot_state import Change, ChangeKind, Shape
+from starling.cluster.core.autopilot.snapshot import Member
+from starling.protocol.gossip.autopilot_state import Shape
 from tests.cluster.core.autopilot.planning.model import Model
 
 
@@ -38,9 +37,3 @@ def test_no_zone_keeps_half_of_the_voters_if_a_spare_can_help(text, replicas, ex
     result = model.run()
     assert "".join(sorted(model.zones()[0])) == expected
     assert (result.reason, "".join(result.warnings)) == ("", warning)
-
-
-@pytest.mark.parametrize(("shape", "expected"), [(Shape(1, 4), ""), (Shape(3, 1), ONE_SHARD_ONLY)])
-def test_only_the_replicas_can_change(shape, expected):
-    model = Model("0a 1b 2c", Shape(1, 2), policy=Policy(unsharded=True))
-    assert why_refused(model.snapshot(), Change(ChangeKind.SHAPE, shape)) == expected
