@@ -324,7 +324,7 @@ class Directives:
     """Log a Python stack trace on a fatal signal such as SIGSEGV."""
     crash_memcheck_enabled = Boolean(default=True)
     databases = Integer(16, 1, immutable=True)
-    """Number of databases. Use one value on all nodes of a cluster. Shards follow `cluster-databases`."""
+    """Number of databases. Use one value on all nodes of a cluster. See also `cluster-databases`."""
     always_show_logo = Boolean(default=False, immutable=True)
     """Log the startup banner even if the log is not a terminal."""
     set_proc_title = Boolean(default=True, immutable=True)
@@ -486,7 +486,7 @@ class Directives:
     repl_backlog_ttl = Integer(3600, 0, LONG_MAX)
     """Seconds without replicas after which the backlog is freed. 0 means never."""
     replica_priority = Integer(100, alias="slave-priority", shared=False)
-    """In an unsharded cluster and under Sentinel, a replica with a lower number is promoted first, and one
+    """With `cluster-shards 1` and under Sentinel, a replica with a lower number is promoted first, and one
     with 0 never."""
     propagation_error_behavior = Choice("ignore", "ignore panic panic-on-replicas")
     replica_ignore_disk_write_errors = Boolean(default=False)
@@ -679,14 +679,13 @@ class Directives:
     cluster_found = Boolean(default=True, shared=False)
     """Whether blank nodes may found a new cluster. With no on a seed, they only join an existing one."""
     cluster_databases = Integer(1, 1, immutable=True)
-    """Number of databases of a sharded cluster. With `cluster-seeds` or `cluster-shards`, the default is the
-    value of `databases`. Use one value on all nodes."""
+    """Number of databases of a cluster. With `cluster-seeds` or `cluster-shards`, the default is the value of
+    `databases`. With `cluster-shards 1`, the larger of the two applies. Use one value on all nodes."""
     cluster_unsharded = Boolean(default=False, immutable=True)
-    """Found or join a cluster of one shard, whose members vote. It needs `cluster-seeds`, and changes the
-    default of `cluster-replicas` to 2."""
+    """The older spelling of `cluster-shards 1`. With yes, `cluster-shards` is ignored."""
     standalone_port = Integer(0, 0, 65535, shared=False)
     """A port on which a self-managing cluster looks like one standalone primary. 0 disables it. See
-    docs/one-address.md and docs/reference/unsharded.md."""
+    docs/one-address.md."""
     standalone_tls_port = Integer(0, 0, 65535, shared=False)
     """Like `standalone-port`, for TLS clients. It needs `tls-cluster yes`."""
     standalone_announce_port = Integer(0, 0, 65535, shared=False)
@@ -696,10 +695,10 @@ class Directives:
     standalone_wait_ms = Integer(30000, 100, INT_MAX)
     """Milliseconds that a client of `standalone-port` waits for a primary before it gets an error."""
     standalone_split_transactions = Boolean(default=False)
-    """On `standalone-port` of a sharded cluster, split `MSET`, `JSON.MSET` and a `MULTI` without `WATCH` by
+    """On `standalone-port`, in a spread database, split `MSET`, `JSON.MSET` and a `MULTI` without `WATCH` by
     slot, instead of refusing them if they span slots. They are then not atomic."""
     standalone_replica_port = Integer(0, 0, 65535, shared=False)
-    """A port on which a replica of an unsharded cluster serves reads itself, as a standalone replica.
+    """A port on which a replica serves reads itself, as a standalone replica.
     `sentinel-port` lists replicas with it. 0 disables it."""
     standalone_replica_tls_port = Integer(0, 0, 65535, shared=False)
     """Like `standalone-replica-port`, for TLS clients."""
@@ -708,7 +707,7 @@ class Directives:
     standalone_replica_announce_tls_port = Integer(0, 0, 65535, shared=False)
     """Like `standalone-announce-port`, for `standalone-replica-tls-port`."""
     sentinel_port = Integer(0, 0, 65535, shared=False)
-    """A port on which a node of an unsharded cluster answers as a Sentinel. It needs `standalone-port`. 0
+    """A port on which a node answers as a Sentinel. It needs `standalone-port`. 0
     disables it. See docs/reference/unsharded.md."""
     sentinel_tls_port = Integer(0, 0, 65535, shared=False)
     """Like `sentinel-port`, for TLS clients."""
@@ -722,8 +721,9 @@ class Directives:
     """Make clients of `sentinel-port` authenticate as on the other ports. Otherwise they can discover the
     nodes' addresses without a password."""
     cluster_shards = Integer(0, 0, 16384, shared=False)
-    """The number of shards that the cluster keeps by itself. 0 means that an administrator
-    manages it. A new value applies once all live nodes have it. See docs/operations.md.
+    """The number of shards that the cluster keeps by itself. 0 means that an administrator manages it. A
+    cluster that is founded with 1 keeps its databases whole, needs `cluster-seeds`, and has 2 replicas by
+    default. A new value applies once all live nodes have it. See docs/operations.md and docs/growing.md.
     """
     cluster_replicas = Integer(1, 0, 64, shared=False)
     """The number of replicas that each of those shards keeps."""

@@ -77,15 +77,11 @@ they must be repairable on each node while the cluster can agree on nothing.
 """
 
 _DEFAULTS = {option.attribute: option.default for option in DIRECTIVES.values()}
-_DERIVED_DEFAULTS: dict[str, Callable[[Directives], Any]] = {
-    "cluster-databases": lambda options: (
-        options.databases if options.cluster_seeds or options.cluster_shards else 1
-    ),
+_DERIVED_DEFAULTS: dict[str, Callable[[ServerOptions], Any]] = {
+    "cluster-databases": lambda options: options.databases if options.manages_itself() else 1,
     "cluster-fast-failover": lambda options: bool(options.cluster_seeds),
     "cluster-sick-failover": lambda options: bool(options.cluster_seeds),
-    "cluster-replicas": lambda options: (
-        2 if options.cluster_unsharded or options.cluster_shards == 1 else _DEFAULTS["cluster_replicas"]
-    ),
+    "cluster-replicas": lambda options: 2 if options.wanted_shards() == 1 else _DEFAULTS["cluster_replicas"],
 }
 """The directives whose default depends on others."""
 _DERIVED = frozenset((*_DERIVED_DEFAULTS, "appendonly"))
@@ -107,6 +103,7 @@ class ServerOptions(Directives, SearchDirectives):
         self.__dict__.update(_DEFAULTS)
         self.given: set[str] = set()
         self._external: frozenset[str] = frozenset()
+        self._database_directive = ""
 
     def set(self, name: str, values: list[str]) -> None:
         """Applies a config file line or a command-line option. On OptionError, nothing has changed."""
@@ -172,6 +169,7 @@ class ServerOptions(Directives, SearchDirectives):
             for name, value in parsed.items()
             if DIRECTIVES[name].is_reference or value != self.value(DIRECTIVES[name])
         ]
+        self._database_directive = self.database_directive()  # A running node keeps its databases.
         for name, value in parsed.items():
             self.__dict__[DIRECTIVES[name].attribute] = value
         for name in changed:
@@ -193,8 +191,14 @@ class ServerOptions(Directives, SearchDirectives):
         return self.tls_port or self.port if by_tls else self.port or self.tls_port
 
     def database_directive(self) -> str:
-        """Returns the name of the directive that sets this node's number of databases."""
-        return "cluster-databases" if self.cluster_enabled and not self.cluster_unsharded else "databases"
+        """Returns the name of the directive that sets this node's number of databases.
+
+        With one shard it is the larger one. The files of an unsharded cluster set `databases`, and those of a
+        cluster that has shrunk `cluster-databases`.
+        """
+        is_larger = self.wanted_shards() == 1 and self.databases >= self.cluster_databases
+        chosen = "databases" if is_larger or not self.cluster_enabled else "cluster-databases"
+        return self._database_directive or chosen
 
     def database_count(self) -> int:
         count: int = self.value(DIRECTIVES[self.database_directive()])
@@ -203,6 +207,10 @@ class ServerOptions(Directives, SearchDirectives):
     def wanted_shards(self) -> int:
         """Returns cluster-shards, for which `cluster-unsharded yes` means 1."""
         return 1 if self.cluster_unsharded else self.cluster_shards
+
+    def manages_itself(self) -> bool:
+        """Whether the directives ask for a self-managing cluster."""
+        return bool(self.cluster_seeds or self.wanted_shards())
 
     def fsyncs_always(self) -> bool:
         return self.appendonly and self.appendfsync == "always"
@@ -216,8 +224,7 @@ class ServerOptions(Directives, SearchDirectives):
 
     def standalone_conflict(self) -> str:
         """Returns why the standalone ports cannot work with the other directives, or "" if they can."""
-        is_managed = self.cluster_unsharded or self.cluster_seeds or self.cluster_shards
-        if self.has_standalone_port() and not (self.cluster_enabled and is_managed):
+        if self.has_standalone_port() and not (self.cluster_enabled and self.manages_itself()):
             name = "standalone-port" if self.standalone_port else "standalone-tls-port"
             return f"{name} needs a self-managing cluster, so set cluster-seeds or cluster-shards"
         if self.standalone_tls_port and not self.tls_cluster:
@@ -226,8 +233,6 @@ class ServerOptions(Directives, SearchDirectives):
             is_open = getattr(self, f"{name}-port".replace("-", "_"))
             if is_open and not self.has_standalone_port():
                 return f"{name}-port needs standalone-port or standalone-tls-port, where clients can write"
-            if is_open and not self.cluster_unsharded:
-                return f"{name}-port needs cluster-unsharded yes, because it would cover only one shard"
         return ""
 
     def slot_metrics(self) -> tuple[str, ...]:

@@ -39,6 +39,19 @@ def test_the_default_depends_on_who_manages_the_cluster():
     assert options.cluster_databases == 8
 
 
+@pytest.mark.parametrize("spelling", [("cluster-unsharded", ["yes"]), ("cluster-shards", ["1"])])
+@pytest.mark.parametrize(("databases", "of_cluster"), [("32", "4"), ("4", "32")])
+def test_one_shard_has_the_larger_number_in_both_spellings(spelling, databases, of_cluster):
+    options = ServerOptions()
+    options.set("cluster-enabled", ["yes"])
+    options.set("databases", [databases])
+    options.set("cluster-databases", [of_cluster])
+    options.set(*spelling)
+    assert options.database_count() == 32
+    options.change({"cluster-shards": "3"})
+    assert options.database_count() == 32
+
+
 def test_other_databases_begin_when_all_members_have_them_and_then_stay(small_hosts):
     cluster = Routed(nodes=4)
     first, second, small, _ = cluster.hosts

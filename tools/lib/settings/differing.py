@@ -60,6 +60,7 @@ def _compared(kind: str, values: dict[str, str]) -> dict[str, str]:
     if kind != DIRECTIVE:
         return values
     names = {name for name, option in DIRECTIVES.items() if option.shared} | CONSEQUENCES.keys()
+    has_one_shard = values.get("cluster-unsharded") == "yes" or values.get("cluster-shards") == "1"
     # Only one of the two sets the number of databases.
-    names.remove("cluster-databases" if values.get("cluster-unsharded") == "yes" else "databases")
-    return _IF_UNKNOWN | {name: value for name, value in values.items() if name in names}
+    names.remove("cluster-databases" if has_one_shard else "databases")
+    return {name: value for name, value in (_IF_UNKNOWN | values).items() if name in names}
