@@ -42,7 +42,7 @@ class Moves:
 
     def poll(self, node: NodeStatus, client: Client) -> None:
         """Reads a primary's atomic migrations. Raises AdminError."""
-        if not (node.report and node.report.view) or node.fields.get("role") == "slave" or node.is_unsharded:
+        if not (node.report and node.report.view) or node.fields.get("role") == "slave" or not node.spread:
             return
         node_id = node.report.view[0].id
         if node.fields.get("cluster_slot_migration_active_tasks") == "0":

@@ -12,7 +12,7 @@ from starling.tools.dashboard.charts import Charts
 from starling.tools.dashboard.moves import Moves
 from starling.tools.dashboard.play.api import Play
 from starling.tools.dashboard.rumors import Rumors
-from starling.tools.dashboard.unsharded import UnshardedTables
+from starling.tools.dashboard.tables import Tables
 from starling.tools.lib.client.connection import Address, Client, show
 from starling.tools.lib.live.autopilot import summarize
 from starling.tools.lib.live.monitor import ClusterMonitor, NodeStatus
@@ -34,7 +34,7 @@ class PageState:
         self._rumors = Rumors()
         self._moves = Moves()
         self._charts = Charts()
-        self._unsharded = UnshardedTables()
+        self._tables = Tables()
         self._play = play
         self.monitor = ClusterMonitor(entry, connect, self._on_poll)
 
@@ -42,7 +42,7 @@ class PageState:
         if "cluster_state" in node.fields:
             self._rumors.poll(node, client)
             self._moves.poll(node, client)
-            self._unsharded.poll(node, client)
+            self._tables.poll(node, client)
 
     def parts(self) -> dict[str, Any]:
         """Returns the dashboard's current data as named parts (`cluster`, `events`, ...). `cluster` comes
@@ -59,6 +59,7 @@ class PageState:
             "safety": [each._asdict() for each in monitor.safety],
             "autopilot": self._autopilot(rows, names),
             "figures": {row.id: _figures(row) for row in rows},
+            "tables": self._tables.to_json(monitor),
             "curves": self._charts.to_json(),
             "moves": self._moves.to_json(map(monitor.of, monitor.members)),
             "events": self._events(names),
@@ -66,8 +67,6 @@ class PageState:
                 names, sum(row.requests is not None for row in rows), monitor.members
             ),
         }
-        if tables := self._unsharded.to_json(monitor):
-            found["unsharded"] = tables
         if self._play is not None:
             found |= {"plays": self._play.describe(), "play": self._play.state()}
         return found

@@ -9,7 +9,7 @@ from contextlib import closing
 from typing import Any
 
 from starling.protocol.keyslot import key_slot
-from starling.tools.dashboard.key_search import find_key, parse_key
+from starling.tools.dashboard.key_search import find_key, owner_of, parse_key
 from starling.tools.lib.client.connection import Client, show
 from starling.tools.lib.console.quoting import quoted
 from starling.tools.lib.errors import AdminError
@@ -36,9 +36,7 @@ def inspect_slot(monitor: ClusterMonitor, text: str) -> dict[str, Any]:
     is_slot = re.fullmatch("0|[1-9][0-9]{0,4}", text) and int(text) < SLOT_COUNT
     key = None if is_slot else parse_key(text)
     slot = int(text) if key is None else key_slot(key)
-    owner = next((member for member in monitor.members if slot in member.slots), None)
-    if owner is None:
-        raise AdminError(f"No node serves slot {slot}")
+    owner = owner_of(monitor, slot)
     around = range(max(0, slot - _NEIGHBOURS_PER_SIDE), min(SLOT_COUNT, slot + _NEIGHBOURS_PER_SIDE + 1))
     with closing(monitor.client(owner)) as client:
         counts = count_in_slots(client, around)

@@ -3,12 +3,14 @@
 import { byId, count, html } from "./dom.js";
 
 /** Returns an element that says whether the key of a search exists. */
-export function verdict({ name, slot, types, error }) {
-  const places = types?.map(([database, type]) => `database ${database} (${type})`).join(", ");
+export function verdict({ name, slot, types = [], whole = [], error }) {
+  const listed = (place, found) =>
+    found.length ? [[place, ...found.map(([database, type]) => `database ${database} (${type})`)].join(", ")] : [];
+  const places = [...listed(`in slot ${slot}`, types), ...listed("on the home shard", whole)].join(", and ");
   const [tone, text] = error
     ? ["warn", `Cannot tell whether this key exists: ${error}`]
     : places
-      ? ["good", `This key exists in slot ${slot}, ${places}`]
+      ? ["good", `This key exists ${places}`]
       : ["warn", "This key does not exist"];
   return html("p", { id: "verdict" }, html("strong", { class: tone }, text), html("code", {}, name));
 }

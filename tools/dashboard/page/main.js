@@ -9,7 +9,7 @@ import "./indexes.js";
 import "./migrations.js";
 import "./ring.js";
 import "./safety.js";
-import "./unsharded.js";
+import "./tables.js";
 import { byId, bytes, count, html, noun, short, timeOf } from "./dom.js";
 import { headline } from "./findings.js";
 import { now, on } from "./stream.js";

@@ -23,7 +23,7 @@ export function publish(name, value) {
 /** Returns the current value of a part. */
 export const now = name => latest.get(name);
 
-const PARTS = "cluster findings safety autopilot figures unsharded curves moves events rumors plays play".split(" ");
+const PARTS = "cluster findings safety autopilot figures tables curves moves events rumors plays play".split(" ");
 let source = null;
 
 /** Keeps the event stream open only while the page is visible, so a hidden tab uses no connection. */

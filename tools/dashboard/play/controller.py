@@ -65,7 +65,7 @@ class ClusterPlay:
         self._cluster = cluster
         is_own = isinstance(cluster, Cluster)
         impossible = NETWORK_FAULTS if cluster.network is None else frozenset()
-        impossible |= {"move-slots", "rebalance"} if cluster.is_unsharded else set()
+        impossible |= {"move-slots", "rebalance"} if not cluster.spread else set()
         is_managed = cluster.autopilot.is_on
         self._actions = {
             name: action

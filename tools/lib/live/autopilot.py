@@ -51,16 +51,13 @@ def _shape(status: AutopilotStatus, shards: int) -> str:
     shape = status.shape
     if not shape.shards:
         return ""
-    owners = "unsharded, 1 primary" if shape.is_unsharded else counted(shape.shards, "shard")
-    text = f"{owners} with {counted(shape.replicas, 'replica')}"
+    text = f"{counted(shape.shards, 'shard')} with {counted(shape.replicas, 'replica')}"
     text += f", on {counted(shape.nodes, 'node')}" if shape.nodes else ""
-    return (
-        text if shards == shape.shards or shape.is_unsharded else f"{text} (now {counted(shards, 'shard')})"
-    )
+    return text if shards in (0, shape.shards) else f"{text} (now {counted(shards, 'shard')})"
 
 
 def _voters(status: AutopilotStatus) -> str:
-    """Returns "" for a sharded cluster."""
+    """Returns "" if the primaries are the voters."""
     count = len(status.voters)
     up = sum(each.id in status.voters and each.health in ("ok", "loading") for each in status.members)
     return f"{up} of {count} reachable, {count // 2 + 1} needed" if count else ""

@@ -11,6 +11,7 @@ from collections.abc import Callable
 from contextlib import closing, suppress
 from dataclasses import dataclass, field, replace
 
+from starling.protocol.spread import Spread
 from starling.tools.lib.client.connection import (
     Address,
     Client,
@@ -42,6 +43,7 @@ from starling.tools.lib.monitoring.events import read_observations
 from starling.tools.lib.monitoring.timeline import ClusterEvent, Observation, Timeline
 from starling.tools.lib.nodes.migrations import running_migrations
 from starling.tools.lib.nodes.sickness import ENDED_BY
+from starling.tools.lib.nodes.spread import spread_in
 from starling.tools.lib.nodes.topology import LineCache, Member, read_view
 
 TIMEOUT_S = 1.0
@@ -87,8 +89,8 @@ class NodeStatus:
         return self.fields.get("cluster_state") == "ok"
 
     @property
-    def is_unsharded(self) -> bool:
-        return self.fields.get("cluster_unsharded") == "1"
+    def spread(self) -> Spread:
+        return spread_in(self.fields)
 
 
 def _details_round() -> int:
@@ -351,7 +353,7 @@ class ClusterMonitor:
                 node.is_ok,
                 node.number("cluster_current_epoch"),
                 # Only this node knows which replicas are in sync.
-                node.is_unsharded and node.fields.get("cluster_autopilot_role") == "primary",
+                not node.spread and node.fields.get("cluster_autopilot_role") == "primary",
                 node.address == coordinator,
                 node.address == self._reference,
             )

@@ -1,4 +1,4 @@
-// The tables of nodes and databases. They replace the ring in an unsharded cluster, where one node has all slots.
+// The tables of nodes and databases. They replace the ring while no database is spread, and one node has all slots.
 
 import { byId, bytes, count, html, short } from "./dom.js";
 import { isDown, isHealthy } from "./health.js";
@@ -49,9 +49,9 @@ function acknowledgement({ databases, write_acks, waits_for_replicas }) {
 }
 
 function draw() {
-  const tables = now("unsharded");
+  const tables = now("tables");
+  document.body.classList.toggle("unsharded", Boolean(tables));
   if (!tables) return;
-  document.body.classList.add("unsharded");
   const nodes = now("cluster").nodes.map(node => nodeRow(node, tables.nodes[node.id], now("figures")?.[node.id]));
   fill(byId("members"), [headings(HEADINGS), ...nodes]);
   byId("write-acks").textContent = acknowledgement(tables);
@@ -60,4 +60,4 @@ function draw() {
   byId("no-databases").textContent = used.length ? "" : tables.databases ? "all are empty" : "unknown";
 }
 
-for (const part of ["cluster", "figures", "unsharded"]) on(part, draw);
+for (const part of ["cluster", "figures", "tables"]) on(part, draw);

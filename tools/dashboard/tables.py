@@ -1,4 +1,4 @@
-"""The tables of nodes and databases that take the place of the slot ring for an unsharded cluster."""
+"""The tables of nodes and databases that take the place of the slot ring while no database is spread."""
 
 from __future__ import annotations
 
@@ -19,14 +19,14 @@ _DIRECTIVES = {
 }
 
 
-class UnshardedTables:
+class Tables:
     """Each node's polling thread calls poll() for it."""
 
     def __init__(self) -> None:
         self._ports: dict[Address, list[tuple[str, int]]] = {}
 
     def poll(self, node: NodeStatus, client: Client) -> None:
-        if node.is_unsharded:
+        if not node.spread:
             with suppress(ServerError):  # The user may lack the permission.
                 reply = [each.decode() for each in client.call("CONFIG", "GET", *_DIRECTIVES)]
                 ports = dict(zip(reply[::2], map(int, reply[1::2]), strict=True))
@@ -35,7 +35,7 @@ class UnshardedTables:
                 ]
 
     def to_json(self, monitor: ClusterMonitor) -> dict[str, Any] | None:
-        if not monitor.reference_node.is_unsharded:
+        if monitor.is_standalone or monitor.reference_node.spread:
             return None
         status = monitor.autopilot
         in_sync = {each.id: each.in_sync for each in status.members} if status else {}
