@@ -11,8 +11,8 @@ from starling.tools.faults.workload import MOVING_SLOTS
 from starling.tools.lib.histories.recording import tag_of
 
 _KEYS = 1000
-_UNSHARDED_NODES = 4
-"""An unsharded cluster for random faults has at least three voters and a spare."""
+_ONE_SHARD_NODES = 4
+"""A cluster of one shard for random faults has at least three voters and a spare."""
 _FATAL = ("kill {}", "kill {}", "restart {}", "restart-with {settings} {}", "lose-data {}", "lose-folder {}")
 """Scenario lines for the faults that destroy a node's in-memory data.
 
@@ -104,7 +104,7 @@ def _round(random: Random, *, target: str = "", concurrent: str = "") -> list[st
 def managed_rounds(random: Random, shards: int) -> Iterator[list[str]]:
     """Yields random rounds for a self-managing cluster of `shards` shards. Each changes the shape or drains a
     node, injects faults while the autopilot works, and expects the cluster to become stable after the heal.
-    The cluster needs spares for one more shard. An unsharded one, with `shards` 1, is only drained.
+    The cluster needs spares for one more shard. With `shards` 1, it is only drained.
     """
     is_grown = False
     while True:
@@ -113,7 +113,7 @@ def managed_rounds(random: Random, shards: int) -> Iterator[list[str]]:
         lines = [random.choice(_NETWORK)] if random.random() < 0.3 else []
         undo = []
         if shards == 1 or (not is_grown and random.random() < 0.4):
-            node = f"node {random.randint(1, shards if shards > 1 else _UNSHARDED_NODES)}"
+            node = f"node {random.randint(1, shards if shards > 1 else _ONE_SHARD_NODES)}"
             lines, undo = [*lines, f"drain {node}"], [f"undrain {node}"]
         else:
             is_grown = not is_grown

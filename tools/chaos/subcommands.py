@@ -34,7 +34,7 @@ from starling.tools.lib.console.arguments import Yes, confirm_loss
 from starling.tools.lib.console.output import say
 from starling.tools.lib.console.units import counted
 from starling.tools.lib.errors import AdminError
-from starling.tools.lib.local.unsharded import REPLICAS_MIN
+from starling.tools.lib.local.options import REPLICAS_MIN
 from starling.tools.lib.nodes.replicas import in_sync_replicas
 from starling.tools.lib.nodes.write_acks import AUTO
 from starling.tools.testing.cluster import Cluster
@@ -86,7 +86,7 @@ Managed = Annotated[
     bool,
     typer.Option("--managed", help="Start a self-managing cluster, with spares for one more shard."),
 ]
-Unsharded = Annotated[bool, typer.Option("--unsharded", help="Start an unsharded cluster, with a spare.")]
+Unsharded = Annotated[bool, typer.Option("--unsharded", help="Start a cluster of one shard, with a spare.")]
 
 
 @app.command()
@@ -119,13 +119,14 @@ def chaos(
         raise AdminError("choose the faults with either --scenario FILE or --random")
     if not where and access != Access(login_of(None, None)):
         raise AdminError("--user, --password and --tls require the address of a running cluster")
+    is_single = unsharded or primaries == 1
     options = _options(
         primaries=primaries,
         replicas=replicas,
         node_timeout_ms=node_timeout_ms,
         write_acks=int(write_acks) if write_acks.isdecimal() else write_acks,
         server=server,
-        **(_managed_options(replicas, node_timeout_ms, unsharded=unsharded) if managed or unsharded else {}),
+        **(_managed_options(replicas, node_timeout_ms, unsharded=is_single) if managed or unsharded else {}),
     )
     if where and options != Options(write_acks="auto"):
         raise AdminError(f"{where} is already running, so options for starting a cluster do not apply")
@@ -133,7 +134,9 @@ def chaos(
         options = replace(options, directives={**options.directives, **default_durability()})
     found = _find(where, access, is_random=is_random) if where else None
     if not (scenario or (options.can_elect and replicas)):
-        raise AdminError("random faults need 3 primaries with replicas: give a smaller cluster a --scenario")
+        raise AdminError(
+            "random faults need 3 primaries with replicas: give a smaller cluster --managed or a --scenario"
+        )
     log: Callable[[str], None] = (lambda _: None) if as_json else say
     if scenario:
         rounds = _repeated(scenario, once=minutes is None)
@@ -166,7 +169,7 @@ def _random_rounds(
     random: Random, found: RunningCluster | None, options: Options, log: Callable[[str], None]
 ) -> Iterator[list[str]]:
     if found:
-        return conservative_rounds(random, moves_slots=not found.is_unsharded)
+        return conservative_rounds(random, moves_slots=len(found.primaries()) > 1)
     size = options.shards * (options.replicas + 1) + options.spares
     drawn = managed_rounds(random, options.shards) if options.managed else random_rounds(random, size)
     if options.write_acks == AUTO:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, contextmanager, suppress
 
+from starling.protocol.spread import parse_spread
 from starling.tools.lib.autopilot.control import Control
 from starling.tools.lib.client.connection import Access, ServerError, UnreachableError
 from starling.tools.lib.client.waiting import wait_until
@@ -74,14 +75,20 @@ class Autopilot:
             if status.is_managed and (me := status.member(status.myself)) and me.role == "spare"
         ]
 
-    def scale(self, shards: int | None = None, replicas: int | None = None) -> None:
-        """Changes the wanted number of shards, or of replicas in each."""
+    def scale(
+        self, shards: int | None = None, replicas: int | None = None, *, spread: str | int | None = None
+    ) -> None:
+        """Changes the wanted number of shards, or of replicas in each.
+
+        To grow from one shard, `spread` names the databases that are to use all shards: 1, "1,2" or "all".
+        """
+        databases = None if spread is None else parse_spread(str(spread))
         wanted = {"shards": shards, "replicas": replicas}
         text = " and ".join(f"{count} {name}" for name, count in wanted.items() if count is not None)
         if not text:
             raise MisuseError("pass shards, replicas or both")
         with self._control(f"scale to {text}") as control:
-            control.scale(shards=shards, replicas=replicas)
+            control.scale(shards=shards, replicas=replicas, spread=databases)
 
     def drain(self, node: Node) -> None:
         """Has the cluster take a node out of its shard, and not use it again."""

@@ -12,6 +12,7 @@ from functools import partial
 from itertools import count
 from typing import TYPE_CHECKING, Any, Self
 
+from starling.protocol.spread import ALL_SPREAD, NONE_SPREAD
 from starling.tools.lib.client.connection import Access, ServerError, show
 from starling.tools.lib.client.refusals import Refusal
 from starling.tools.lib.client.waiting import when_loaded
@@ -24,11 +25,11 @@ from starling.tools.lib.local.managed import (
     open_plain_ports,
     start_managing,
 )
+from starling.tools.lib.local.plain_ports import PlainPorts, sentinel_problem
 from starling.tools.lib.local.ports import free_port
 from starling.tools.lib.local.processes import NODE_COMMAND, prepare
 from starling.tools.lib.local.shared_state import command_passwords
 from starling.tools.lib.local.tls import tls_files
-from starling.tools.lib.local.unsharded import PlainPorts, sentinel_problem
 from starling.tools.lib.members.form import form
 from starling.tools.lib.members.joining import copy_shared_passwords
 from starling.tools.lib.members.membership import add_node, del_node
@@ -162,11 +163,14 @@ class Cluster(RunningCluster):
         if options.managed:
             found["cluster-replicas"] = str(options.replicas)
             found["cluster-settle-ms"] = str(options.node_timeout_ms)
-        if options.unsharded:
-            seeds = " ".join(f"{node.address}:{node.original_port}" for node in self._first_nodes)
-            found |= {"cluster-unsharded": "yes", "cluster-seeds": seeds}
-        elif options.managed:
-            found["cluster-shards"] = str(options.primaries)
+            # Earlier releases, which `server` may name, know only the older spelling.
+            found |= (
+                {"cluster-unsharded": "yes"} if options.unsharded else {"cluster-shards": str(options.shards)}
+            )
+        if options.founds_itself:
+            found["cluster-seeds"] = " ".join(
+                f"{one.address}:{one.original_port}" for one in self._first_nodes
+            )
         if self._password:
             found |= {"requirepass": self._password, "masterauth": self._password}
         if self.tls:
@@ -213,13 +217,13 @@ class Cluster(RunningCluster):
 
     def _start_and_form(self) -> None:
         options = self.options
-        self._is_forming = options.managed and not options.unsharded
+        self._is_forming = options.managed and not options.founds_itself
         for node in self.nodes:
             node.start()
         self._is_forming = False
         for node in self.nodes:
             node.wait_until_serving()
-        if options.unsharded:
+        if options.founds_itself:
             self._wait_until_founded()
         else:
             self._form()
@@ -227,7 +231,6 @@ class Cluster(RunningCluster):
         self._empty()
 
     def _wait_until_founded(self) -> None:
-        """Waits for the nodes of an unsharded cluster, which only they themselves can form."""
         self.autopilot.wait_until("the cluster to be founded", lambda status: status.is_stable)
         for address in self.sentinels:
             self._wait("the Sentinel ports", partial(sentinel_problem, address, self._access))
@@ -293,7 +296,7 @@ class Cluster(RunningCluster):
             if node.loss and all(node.port in each and len(each) < FAILOVER_PRIMARIES_MIN for each in owners):
                 raise MisuseError(
                     f"cannot fail over {node}: that takes a replica and at least {FAILOVER_PRIMARIES_MIN} "
-                    "primaries, so that a majority is left to vote; call heal(), or start a larger cluster"
+                    "primaries, so that a majority is left to vote; call heal(), or use the option `managed`"
                 )
 
     def _set_faults(self, **faults: Any) -> None:
@@ -352,6 +355,16 @@ class Cluster(RunningCluster):
             new.admin.call("CLUSTER", "MEET", *self.entry().admin.address)
         unaware = [node for node in self._reachable() if all(one.id != me.id for one in view(node.admin))]
         return f"{unaware[0]} does not" if unaware else ""
+
+    def grow(self, shards: int, spread: str | int | None = None) -> None:
+        """Gives a self-managing cluster this number of shards, starts the nodes that it lacks for them, and
+        waits until it is stable. `spread` is as for autopilot.scale(). A smaller number leaves spares.
+        """
+        self.autopilot.scale(shards, spread=spread)
+        for _ in range(self.autopilot.status().shape.size - len(self.nodes)):
+            self.add_node()
+        self.autopilot.wait_stable()
+        self.wait_ok()
 
     def remove_node(self, node: Node) -> None:
         """Removes a node from the cluster and stops it. A primary's slots are moved to the others first. In a
@@ -434,6 +447,12 @@ class Cluster(RunningCluster):
         if status.paused:
             autopilot.resume()
         autopilot.wait_stable(TIMEOUT_S)
+        first = NONE_SPREAD if options.founds_itself else ALL_SPREAD
+        if first and self.spread != first:
+            raise AdminError(f"the spread databases are {self.spread}")
+        self._wait(
+            f"{first} of the databases to be spread", lambda: "" if self.spread == first else str(self.spread)
+        )
         self.wait_ok()
 
     def _empty(self) -> None:

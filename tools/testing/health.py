@@ -8,13 +8,15 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from starling.cluster.spec.uncertain import Uncertain
-from starling.tools.lib.client.connection import Client, ServerError, UnreachableError
+from starling.tools.lib.client.connection import Client, ServerError, UnreachableError, checked
 from starling.tools.lib.client.refusals import Refusal
 from starling.tools.lib.health import settling
 from starling.tools.lib.health.findings import Finding
 from starling.tools.lib.health.reports import NodeReport
+from starling.tools.lib.nodes.keyspace import in_database
 from starling.tools.lib.nodes.replicas import missing
 from starling.tools.lib.nodes.slots import ALL_SLOTS, from_ranges, ranges, show_ranges
+from starling.tools.lib.nodes.spread import spread_of
 from starling.tools.lib.nodes.topology import Member
 
 _RANGES_MAX = 3
@@ -53,12 +55,14 @@ def write(client: Client, key: str) -> None:
     DEL alone is not enough: deleting a missing key changes nothing, so it succeeds even on a primary that
     rejects writes with NOREPLICAS.
     """
+    # Only in a spread database does the key's hash decide which node accepts it.
+    database = min(spread_of(client).listed or [0])
     try:
-        client.call_all([("SET", key, ""), ("DEL", key)])
+        checked(in_database(client, database, [("SET", key, ""), ("DEL", key)]))
     except ServerError as error:
         if not Refusal.UNKNOWN_COMMAND.matches(error):
             raise
-        client.call("GETDEL", key)  # Hardening guides disable DEL.
+        checked(in_database(client, database, [("GETDEL", key)]))  # Hardening guides disable DEL.
 
 
 def unserved(clients: Iterable[Client], key: str) -> str:

@@ -23,9 +23,9 @@ from starling.tools.lib.console.interrupts import signals_deferred
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.local.cluster import HOST
 from starling.tools.lib.local.fork_server import Process
+from starling.tools.lib.local.plain_ports import PlainPorts
 from starling.tools.lib.local.ports import free_port
 from starling.tools.lib.local.processes import NodeDir, start, wait_until_serving
-from starling.tools.lib.local.unsharded import PlainPorts
 from starling.tools.testing.event_log import EventLog
 from starling.tools.testing.health import closed_slots, fetch_view, unserved
 
@@ -130,7 +130,7 @@ class Node:
 
     @property
     def sentinel_port(self) -> int:
-        """The port on which a node of an unsharded cluster answers as a Sentinel. 0 in a sharded one."""
+        """The port on which the node answers as a Sentinel. 0 without `unsharded`."""
         return self.plain_ports.sentinel
 
     @property

@@ -11,7 +11,7 @@ from dataclasses import Field, dataclass, field, fields
 from typing import Any, Literal
 
 FAILOVER_PRIMARIES_MIN = 3
-"""With fewer primaries, those that survive a failure are no majority, and cannot elect a replica."""
+"""With fewer primaries, those that survive a failure are no majority. Replicas vote only if `managed`."""
 _RESERVED = {
     "debug-clock-offset-ms": "call advance() instead",
     "dir": "pass `folder` instead",
@@ -34,7 +34,7 @@ class Options:
     An invalid value raises ValueError, whose message starts with the field's name.
     """
 
-    primaries: int = _number(3, 1, "number of primaries; a failover needs at least 3")
+    primaries: int = _number(3, 1, "number of primaries; a failover needs at least 3, or managed")
     replicas: int = _number(2, 0, "number of replicas per primary")
     node_timeout_ms: int = _number(1000, 1, "cluster-node-timeout in milliseconds")
     tls: bool = field(default=False, metadata={"help": "accept only TLS connections"})
@@ -50,7 +50,7 @@ class Options:
     )
     spares: int = _number(0, 0, "number of spare nodes; implies managed")
     unsharded: bool = field(
-        default=False, metadata={"help": "one shard for clients without cluster support; implies managed"}
+        default=False, metadata={"help": "start with one shard, and ports for any client; implies managed"}
     )
     one_address: bool = field(
         default=False, metadata={"help": "clients without cluster support reach all shards; implies managed"}
@@ -67,13 +67,10 @@ class Options:
         self._take_shape_from_directives()
         if self.unsharded:
             self._check_unsharded()
-        elif self.managed and not self.can_elect:
-            raise ValueError(
-                f"primaries must be an integer of at least {FAILOVER_PRIMARIES_MIN} in a self-managing "
-                f"cluster (managed, spares or one_address), not {self.primaries}; see also unsharded"
-            )
         elif ports := sorted(self.directives.keys() & {"standalone-port", "standalone-tls-port"}):
             raise ValueError(f"{ports[0]} cannot be set as a directive: pass `one_address=True` instead")
+        if self.founds_itself and "cluster-seeds" in self.directives:
+            raise ValueError(f"cluster-seeds cannot be set as a directive: {_RESERVED['port']}")
         if 0 < self.replicas < self.required_replicas and not self.server:
             raise ValueError(
                 f"write_acks must be at most {self.replicas}, the number of replicas per primary"
@@ -85,6 +82,11 @@ class Options:
         return 1 if self.unsharded else self.primaries
 
     @property
+    def founds_itself(self) -> bool:
+        """Whether the nodes form the cluster from seeds, as they must for its databases to be whole."""
+        return self.managed and self.shards == 1
+
+    @property
     def required_replicas(self) -> int:
         """The number of in-sync replicas without which a primary refuses writes."""
         return 0 if self.write_acks == "auto" else self.write_acks
@@ -92,7 +94,7 @@ class Options:
     @property
     def can_elect(self) -> bool:
         """Whether the cluster starts with enough primaries for a failover, or lets its replicas vote."""
-        return self.unsharded or self.primaries >= FAILOVER_PRIMARIES_MIN
+        return self.managed or self.primaries >= FAILOVER_PRIMARIES_MIN
 
     def _check_unsharded(self) -> None:
         if self.primaries not in (1, Options.primaries):
@@ -100,7 +102,7 @@ class Options:
         if self.directives.get("cluster-unsharded", "yes").lower() != "yes":
             raise ValueError("unsharded contradicts cluster-unsharded")
         for name in self.directives:
-            if name == "cluster-seeds" or re.fullmatch(r"(standalone|sentinel)(-replica)?(-tls)?-port", name):
+            if re.fullmatch(r"(standalone|sentinel)(-replica)?(-tls)?-port", name):
                 raise ValueError(f"{name} cannot be set as a directive: {_RESERVED['port']}")
 
     def _check_fields(self) -> None:

@@ -11,7 +11,7 @@ from pathlib import Path
 from statistics import mode
 from typing import TYPE_CHECKING, Any
 
-from starling.protocol.keyslot import key_slot
+from starling.protocol.spread import HOME_SLOT, Spread
 from starling.tools.lib.client.connection import Access, ServerError, UnreachableError, show
 from starling.tools.lib.client.waiting import wait_until, when_loaded
 from starling.tools.lib.console.progress import SilentProgress
@@ -26,6 +26,7 @@ from starling.tools.lib.nodes.migrations import cancel_failing, cluster_migratio
 from starling.tools.lib.nodes.replicas import in_sync_replicas, shortage
 from starling.tools.lib.nodes.slot_usage import key_counts
 from starling.tools.lib.nodes.slots import show_ranges
+from starling.tools.lib.nodes.spread import spread_of
 from starling.tools.lib.nodes.topology import own_view, view
 from starling.tools.testing.autopilot import Autopilot
 from starling.tools.testing.clients import AppClients
@@ -94,8 +95,9 @@ class RunningCluster:
         return replace(self._access, login=(shared,)) if shared else self._access
 
     @property
-    def is_unsharded(self) -> bool:
-        return self.autopilot.status().shape.is_unsharded
+    def spread(self) -> Spread:
+        """The databases that are spread over the shards: `1 in cluster.spread`, or `str(cluster.spread)`."""
+        return when_loaded(partial(spread_of, self._running()[0].admin))
 
     def entry(self) -> Node:
         """Returns a node that is running and is not cut off by a partition."""
@@ -123,7 +125,7 @@ class RunningCluster:
 
     @property
     def sentinels(self) -> list[tuple[str, int]]:
-        """The host and Sentinel port of each node of an unsharded cluster."""
+        """The host and Sentinel port of each node that has one."""
         return [(node.host, node.sentinel_port) for node in self.nodes if node.sentinel_port]
 
     def client(self, node: Node | None = None, /, **options: Any) -> RedisCluster | Any:
@@ -179,15 +181,15 @@ class RunningCluster:
         spares = self.autopilot.spares()
         return [node for node in found if node not in spares]
 
-    def primary_of(self, key: str | bytes) -> Node:
-        """Returns the primary that currently serves this key."""
-        slot = key_slot(key.encode() if isinstance(key, str) else key)
+    def primary_of(self, key: str | bytes, db: int = 0) -> Node:
+        """Returns the primary that currently serves this key of database `db`."""
+        slot = self.spread.slot(db, key.encode() if isinstance(key, str) else key)
         if found := [node for node, slots in self._served() if slot in slots]:
             return found[0]
         raise AdminError(f"no running node serves slot {slot}, that of the key {key!r}")
 
     def primary(self) -> Node:
-        """Returns the primary of an unsharded cluster. Raises ValueError if several nodes serve slots."""
+        """Returns the primary of a cluster with one shard. Raises ValueError if several nodes serve slots."""
         if len(self.primaries()) > 1:
             raise MisuseError("this cluster has several primaries: use primary_of(key) or primaries()")
         return self.primary_of("")
@@ -197,9 +199,9 @@ class RunningCluster:
         serving = {node for node, _ in self._served()}
         return [node for node in self.nodes if node in serving]
 
-    def replicas_of(self, key: str | bytes) -> list[Node]:
+    def replicas_of(self, key: str | bytes, db: int = 0) -> list[Node]:
         """Returns the running replicas of the primary that currently serves this key."""
-        primary_id = own_view(self.primary_of(key).admin).id
+        primary_id = own_view(self.primary_of(key, db).admin).id
         return [node for node in self._running() if own_view(node.admin).primary_id == primary_id]
 
     def shard_of(self, node: Node) -> list[Node]:
@@ -234,11 +236,11 @@ class RunningCluster:
         accept writes.
         """
         how = _method(method)
-        if self.is_unsharded:
+        if not (spread := self.spread):
             raise MisuseError("cannot move slots: the primary of an unsharded cluster keeps them all")
         if source is target:
             raise MisuseError(f"cannot move slots from {source} to itself")
-        slots = self._require_primary(source)
+        slots = self._require_primary(source) - ({HOME_SLOT} if spread.has_whole else set())
         self._require_primary(target)
         if not 0 < count <= len(slots):
             raise MisuseError(f"cannot move {count} slots: {source} has {len(slots)}")
@@ -247,7 +249,7 @@ class RunningCluster:
         with self._topology() as cluster:
             source_member, receiver = (cluster.find(show(node.admin.address)) for node in (source, target))
             keys = key_counts(source.admin, source_member.slots)
-            fullest = sorted(source_member.slots, key=lambda slot: (-keys[slot], slot))[:count]
+            fullest = sorted(slots, key=lambda slot: (-keys[slot], slot))[:count]
             moves = [Move(slot, source_member.id, receiver.id) for slot in fullest]
             move_slots(cluster, moves, SilentProgress(), method=how)
 
@@ -370,7 +372,7 @@ class RunningCluster:
             node.record_loss()
 
     def voters(self) -> list[Node]:
-        """Returns the running nodes that vote in an unsharded cluster, and none in a sharded one."""
+        """Returns the running nodes that vote while there are fewer than three shards, and otherwise none."""
         ids = self.autopilot.status().voters
         return [node for node in self._running() if ids and own_view(node.admin).id in ids]
 
@@ -458,9 +460,11 @@ class RunningCluster:
     def writes(self, interval_s: float = 0.0) -> Writes:
         """Returns a context manager that writes to every shard, and on exit checks for lost writes.
 
-        Each client writes once per `interval_s`, or as fast as it can if that is 0.
+        Each client writes once per `interval_s`, or as fast as it can if that is 0. It uses database 0, and
+        so only the home shard if that is whole.
         """
-        shards = [slots for _, slots in self._served()]
+        # A cluster client finds the keys of a whole database only if they hash to the home shard.
+        shards = [slots for _, slots in self._served()] if 0 in self.spread else [frozenset({HOME_SLOT})]
         return Writes(partial(self.cluster_client, socket_timeout=1.0), shards, self.wait_ok, interval_s)
 
     def heal(self) -> None:

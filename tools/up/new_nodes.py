@@ -12,8 +12,8 @@ from starling.tools.lib.files.durable import make_folder, write_file
 from starling.tools.lib.local.cluster import LocalCluster
 from starling.tools.lib.local.node_dir import NodeDir
 from starling.tools.lib.local.options import INPUT_FILES
+from starling.tools.lib.local.plain_ports import PORT_DIRECTIVES
 from starling.tools.lib.local.ports import LAST
-from starling.tools.lib.local.unsharded import PORT_DIRECTIVES
 from starling.tools.lib.members.access import copy_access, override_shared
 from starling.tools.lib.members.form import meet_all
 from starling.tools.lib.members.joining import copy_shared_passwords

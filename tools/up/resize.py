@@ -11,6 +11,7 @@ from contextlib import closing, suppress
 from dataclasses import replace
 from functools import partial
 
+from starling.protocol.spread import Spread
 from starling.tools.lib.autopilot.control import Control
 from starling.tools.lib.client.connection import Client, ServerError, show
 from starling.tools.lib.client.waiting import wait_until, when_loaded
@@ -80,12 +81,18 @@ def _current_size(local: LocalCluster) -> tuple[int, int]:
 
 
 class Resize:
-    """One resize. A number that is None stays as it is."""
+    """One resize. A number that is None stays as it is, and so do the spread databases."""
 
     def __init__(
-        self, local: LocalCluster, primaries: int | None, replicas: int | None, report: Callable[[str], None]
+        self,
+        local: LocalCluster,
+        primaries: int | None,
+        replicas: int | None,
+        report: Callable[[str], None],
+        spread: Spread | None = None,
     ) -> None:
         self._local = local
+        self._spread = spread
         self._report = report
         before = read_resize_state(local.folder) or ResizeState(*_current_size(local))
         primaries = before.primaries if primaries is None else primaries
@@ -158,7 +165,7 @@ class Resize:
         local, state = self._local, self._state
         control = Control(local.entry.address, local.access, timeout_s=_DATA_TIMEOUT_S, report=self._report)
         with closing(control):
-            control.scale(shards=state.primaries, replicas=state.replicas)
+            control.scale(shards=state.primaries, replicas=state.replicas, spread=self._spread)
             self._begin()
             local.update_shape_directives()
             self._finish_joins()

@@ -37,8 +37,7 @@ class ResizeState:
 
     @property
     def flags(self) -> list[str]:
-        shards = ["--unsharded"] if self.primaries == 1 else ["--primaries", str(self.primaries)]
-        return [*shards, "--replicas", str(self.replicas)]
+        return ["--primaries", str(self.primaries), "--replicas", str(self.replicas)]
 
     def save(self, folder: Path) -> None:
         write_file(folder / _FILE, json.dumps(asdict(self), indent=2).encode() + b"\n", 0o666)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import shlex
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from contextlib import ExitStack, suppress
 from dataclasses import replace
 from functools import partial
@@ -15,6 +15,7 @@ from urllib.parse import urlencode
 import typer
 from rich.table import Table
 
+from starling.protocol.spread import Spread, parse_spread
 from starling.tools.lib.client.access import PASSWORD, USER, advised_flags, login_of
 from starling.tools.lib.client.connection import config, show
 from starling.tools.lib.client.waiting import when_loaded
@@ -29,6 +30,7 @@ from starling.tools.lib.local.layout import Layout, read_layout
 from starling.tools.lib.local.managed import autopilot_status
 from starling.tools.lib.local.node_dir import running_nodes
 from starling.tools.lib.local.options import (
+    REPLICAS_MIN,
     parse_options,
     require_manageable,
     shape_directives,
@@ -36,19 +38,12 @@ from starling.tools.lib.local.options import (
     with_masterauth,
 )
 from starling.tools.lib.local.passwords import ignored_variables, is_set, save_variables
+from starling.tools.lib.local.plain_ports import choose_ports, port_names, require_valid_ports
 from starling.tools.lib.local.ports import LAST, first_free
 from starling.tools.lib.local.processes import stop
-from starling.tools.lib.local.unsharded import (
-    REPLICAS_MIN,
-    SETTLE_MS,
-    choose_ports,
-    first_options,
-    is_unsharded,
-    port_names,
-    require_consistent,
-)
 from starling.tools.lib.members.membership import new_secret
 from starling.tools.lib.nodes.slots import show_ranges
+from starling.tools.lib.nodes.spread import spread_of
 from starling.tools.lib.nodes.topology import view
 from starling.tools.lib.settings.durability import CACHE_SETTINGS
 from starling.tools.up.lock import starting
@@ -60,6 +55,8 @@ app = typer.Typer()
 _PORT, _PRIMARIES, _REPLICAS = 7000, 3, 1
 _NEW_CLUSTER_OPTIONS = {"cluster-fast-failover": "yes", "activedefrag": "yes"}
 """They are saved in cluster.json like the user's, so an existing cluster keeps what it has."""
+_SETTLE = {"cluster-settle-ms": "500"}
+"""CONFIG SET, ACL SETUSER and FUNCTION LOAD on a standalone port wait until a new cluster has settled."""
 _WATCH_S = 0.5
 _FOLDER = Path("starling-cluster")
 
@@ -79,8 +76,16 @@ Unsharded = Annotated[
     bool,
     typer.Option(
         "--unsharded",
-        help="Create one primary with 2 replicas, for clients without cluster support. Its standalone ports "
+        help="Create one shard with 2 replicas, as --primaries 1 does, for any client. Its standalone ports "
         "start at 6379 and its Sentinel ports at 26379, or at --option standalone-port and sentinel-port.",
+    ),
+]
+SpreadOption = Annotated[
+    str | None,
+    typer.Option(
+        metavar="DATABASES",
+        help="When --primaries grows a cluster of one shard, the databases that use all shards: numbers such "
+        "as 1,2, or all. The others stay whole.",
     ),
 ]
 OneAddress = Annotated[
@@ -114,12 +119,16 @@ Options = Annotated[
 @app.command()
 def up(
     primaries: Annotated[
-        int | None, typer.Option(help=f"Number of primaries, at least 3. Defaults to {_PRIMARIES}.")
+        int | None,
+        typer.Option(
+            min=1, help=f"Number of primaries. Defaults to {_PRIMARIES}. Fewer make a self-managing cluster."
+        ),
     ] = None,
     replicas: Annotated[
         int | None, typer.Option(min=0, help=f"Number of replicas per primary. Defaults to {_REPLICAS}.")
     ] = None,
     unsharded: Unsharded = False,
+    spread: SpreadOption = None,
     one_address: OneAddress = False,
     port: Annotated[
         int | None,
@@ -150,6 +159,7 @@ def up(
         lock.enter_context(starting(folder))
         given = {**(CACHE_SETTINGS if cache else {}), **parse_options(option or [], folder)}
         layout, size = _wanted(folder, given, Size(primaries, replicas), port, tls=tls, unsharded=unsharded)
+        databases = None if spread is None else _wanted_spread(spread, size, folder)
         given = _with_one_address(given, layout, folder, is_wanted=one_address)
         explicit = _with_secrets(given, folder, None if user else password, has_secret=secret)
         explicit = _with_whole_shape(explicit, layout)
@@ -166,7 +176,7 @@ def up(
         )
         args = *(("--user", user) if user else ()), *(cluster.tls.cli_args() if cluster.tls else ())
         use_flags(advised_flags(args, cluster.access.login))
-        _run(cluster, size, folder, lock.close, detach=detach)
+        _run(cluster, size, databases, folder, lock.close, detach=detach)
 
 
 def _wanted(
@@ -174,39 +184,78 @@ def _wanted(
 ) -> tuple[Layout, Size]:
     """Returns the cluster's settings and the size to give it. Raises AdminError for a contradiction."""
     kept = read_layout(folder)
-    unsharded = unsharded or is_unsharded(given)
-    if kept is not None and unsharded and not kept.is_unsharded:
-        raise AdminError(f"{folder} has a sharded cluster, which cannot become unsharded; use another --dir")
-    unsharded, has_tls = (kept.is_unsharded, kept.tls or tls) if kept else (unsharded, tls)
-    require_consistent(given, unsharded=unsharded, tls=has_tls)
-    if unsharded:
-        size = _unsharded_size(kept, given, flags)
-    elif flags.primaries is not None and flags.primaries < _PRIMARIES:
-        raise typer.BadParameter(
-            "must be at least 3; for one primary, use --unsharded", param_hint="--primaries"
-        )
-    else:
-        size = _wanted_size(kept, given, flags)
-    layout = _layout(folder, *size, port, tls=tls)
-    require_manageable(given, tls=layout.tls)
+    require_valid_ports(given, tls=tls or bool(kept and kept.tls))
+    options = {**kept.options, **given} if kept else given
+    is_unsharded = options.get("cluster-unsharded", "").lower() == "yes"
+    if is_unsharded and given.get("cluster-shards", "0") not in ("0", "1"):
+        raise AdminError("cluster-shards is ignored beside cluster-unsharded=yes: use --primaries")
     if unsharded and kept is None:
-        options = first_options([(HOST, each) for each in layout.ports], given, say, tls=tls)
-        layout = replace(layout, options={**layout.options, **options})
+        if flags.primaries not in (None, 1):
+            raise AdminError(
+                f"--unsharded creates one primary, not {flags.primaries}; --replicas sets its size"
+            )
+        if shape_in(given)[0] not in (None, 1):
+            raise AdminError("cluster-shards contradicts --unsharded, which creates one shard")
+        flags = flags._replace(primaries=1)
+    elif unsharded and shape_in(options)[0] != 1:
+        raise AdminError(
+            f"{folder} has a sharded cluster: use another --dir, or shrink it with --primaries 1"
+        )
+    is_small = kept is None and flags.primaries in (1, 2)
+    size = _wanted_size(kept, {"cluster-shards": str(flags.primaries)} | given if is_small else given, flags)
+    layout = (
+        _new_layout(folder, given, size, port, tls=tls)
+        if kept is None
+        else _layout(folder, *size, port, tls=tls)
+    )
+    require_manageable(given, tls=layout.tls)
+    _require_majority(layout, size, {**layout.options, **given})
     return layout, size
 
 
-def _unsharded_size(kept: Layout | None, given: dict[str, str], flags: Size) -> Size:
-    if flags.primaries not in (None, 1):
+def _new_layout(folder: Path, given: dict[str, str], size: Size, port: int | None, *, tls: bool) -> Layout:
+    """Returns a new cluster's settings. One or two shards manage themselves, so that their replicas vote."""
+    replicas = REPLICAS_MIN if size == Size(1, None) else size.replicas
+    layout = _layout(folder, size.primaries, replicas, port, tls=tls)
+    if layout.primaries >= _PRIMARIES:
+        return layout
+    options = shape_directives(layout.primaries, layout.replicas) | _SETTLE
+    if layout.primaries == 1:
+        names = port_names(tls=tls)
+        if "cluster-seeds" in given:
+            raise AdminError("`up` sets cluster-seeds of a cluster with one shard itself, so --option cannot")
+        if given.get(names[0]) == "0":
+            raise AdminError(f"{names[0]} must be a port number, not '0'")
+        options["cluster-seeds"] = " ".join(f"{HOST}:{each}" for each in layout.ports)
+        options |= choose_ports(layout.ports, names, given, say)
+    return replace(layout, options={**layout.options, **options})
+
+
+def _require_majority(layout: Layout, size: Size, options: Mapping[str, str]) -> None:
+    """Raises AdminError for a size at which no majority would be left to replace a primary."""
+    primaries = size.primaries or layout.primaries
+    replicas = layout.replicas if size.replicas is None else size.replicas
+    if primaries < _PRIMARIES and not shape_in(options)[0]:
         raise AdminError(
-            f"an unsharded cluster has one primary, not {flags.primaries}; --replicas sets its size"
+            f"fewer than {_PRIMARIES} primaries need a self-managing cluster: "
+            f"use --option cluster-shards={primaries}"
         )
-    shape = {"cluster-unsharded": "yes", **given} if "cluster-replicas" in given else {}
-    size = _wanted_size(kept, shape, flags)
-    if size.replicas is not None and size.replicas < REPLICAS_MIN:
+    if primaries == 1 and replicas < REPLICAS_MIN and size != Size(None, None):
         raise AdminError(
-            f"an unsharded cluster needs at least {REPLICAS_MIN} replicas, or no majority survives a failure"
+            f"one shard needs at least {REPLICAS_MIN} replicas, or no majority survives a failure: "
+            f"add --replicas {REPLICAS_MIN}"
         )
-    return size if kept else Size(1, size.replicas or REPLICAS_MIN)
+
+
+def _wanted_spread(text: str, size: Size, folder: Path) -> Spread:
+    if read_layout(folder) is None or size.primaries is None:
+        raise AdminError(
+            "--spread is for growing: create a cluster with --unsharded, and then add --primaries"
+        )
+    try:
+        return parse_spread(text)
+    except ValueError as error:
+        raise typer.BadParameter(str(error), param_hint="--spread") from error
 
 
 def _wanted_size(kept: Layout | None, given: dict[str, str], flags: Size) -> Size:
@@ -225,10 +274,12 @@ def _wanted_size(kept: Layout | None, given: dict[str, str], flags: Size) -> Siz
 def _with_one_address(
     given: dict[str, str], layout: Layout, folder: Path, *, is_wanted: bool
 ) -> dict[str, str]:
-    """Adds what a sharded cluster lacks for its standalone port. Raises AdminError for a contradiction."""
+    """Adds what a cluster lacks for its standalone port. Raises AdminError for a contradiction."""
     name, options = port_names(tls=layout.tls)[0], {**layout.options, **given}
     has_port = options.get(name, "0") != "0"
     if not (is_wanted or has_port):
+        if others := [each for each in port_names(tls=layout.tls) if options.get(each, "0") != "0"]:
+            raise AdminError(f"{others[0]} needs a {name}, which --one-address opens")
         return given
     if not has_port:
         if name in given:
@@ -240,8 +291,7 @@ def _with_one_address(
         raise AdminError(
             f"{name} needs a self-managing cluster: use --option cluster-shards={layout.primaries}"
         )
-    # The port's CONFIG SET, ACL SETUSER and FUNCTION LOAD wait until a new cluster has settled.
-    return shape_directives(layout.primaries, layout.replicas) | {"cluster-settle-ms": str(SETTLE_MS)} | given
+    return shape_directives(layout.primaries, layout.replicas) | _SETTLE | given
 
 
 def _with_whole_shape(given: dict[str, str], layout: Layout) -> dict[str, str]:
@@ -271,7 +321,13 @@ def _with_secrets(
 
 
 def _run(
-    cluster: LocalCluster, size: Size, folder: Path, unlock: Callable[[], None], *, detach: bool
+    cluster: LocalCluster,
+    size: Size,
+    spread: Spread | None,
+    folder: Path,
+    unlock: Callable[[], None],
+    *,
+    detach: bool,
 ) -> None:
     started_s = time.monotonic()
     is_new = read_layout(folder) is None
@@ -286,7 +342,11 @@ def _run(
             if is_new:
                 delete_resize_state(folder)  # It can only be from an earlier cluster in this directory.
             elif is_resize_wanted(cluster, *size):
-                _resize(cluster, size, folder)
+                _resize(cluster, size, spread, folder)
+            if spread is not None and (found := spread_of(cluster.entry)) != spread:
+                raise AdminError(
+                    f"the spread databases are {found}, and change only as the cluster grows from one shard"
+                )
             unlock()  # Another `up` may restart dead nodes while this one watches.
             _show(cluster, folder, time.monotonic() - started_s)
             _show_commands(cluster, folder, detach=detach)
@@ -312,9 +372,9 @@ def _show_running(folder: Path) -> None:
         _report(f"{count} nodes keep running: `{up} --detach` starts any others, and `{down}` stops them")
 
 
-def _resize(cluster: LocalCluster, size: Size, folder: Path) -> None:
+def _resize(cluster: LocalCluster, size: Size, spread: Spread | None, folder: Path) -> None:
     try:
-        Resize(cluster, *size, _report).run()
+        Resize(cluster, *size, _report, spread).run()
     except BaseException:
         _show_unfinished_resize(folder)
         raise
@@ -402,10 +462,10 @@ def _layout(
 
 
 def _show(cluster: LocalCluster, folder: Path, took_s: float) -> None:
-    unsharded = cluster.layout.is_unsharded
-    has_port = any(cluster.plain_ports(node_dir).standalone for node_dir in cluster.node_dirs)
-    columns = ["standalone", "sentinel"] if unsharded else ["slots", *["standalone"] * has_port]
-    table = Table("node", "role", *columns, "id", "pid")
+    spread = when_loaded(partial(spread_of, cluster.entry), _report)
+    ports = {each: cluster.plain_ports(each)._asdict() for each in cluster.node_dirs}
+    kinds = [kind for kind in ("standalone", "sentinel") if any(each[kind] for each in ports.values())]
+    table = Table("node", "role", *["slots"] * bool(spread), *kinds, "id", "pid")
     status = autopilot_status(cluster.entry)
     spares = {one.id for one in status.members if one.role == "spare"} if status else set()
     for node_dir in sorted(cluster.node_dirs, key=lambda each: each.port):
@@ -413,14 +473,12 @@ def _show(cluster: LocalCluster, folder: Path, took_s: float) -> None:
         me, by_id = members[0], {member.id: member for member in members}
         primary = by_id.get(me.primary_id or "")
         role = f"replica of {show(primary.address)}" if primary else "spare" if me.id in spares else "primary"
-        serves = [show_ranges(me.slots)]
-        if unsharded:
-            role = "replica" if primary else role
-            serves = [str(port or "") for port in cluster.plain_ports(node_dir)[:2]]
-        elif has_port:
-            serves.append(str(cluster.plain_ports(node_dir).standalone or ""))
+        role = "replica" if primary and not spread else role
+        serves = [show_ranges(me.slots)] * bool(spread) + [str(ports[node_dir][kind] or "") for kind in kinds]
         table.add_row(f"{HOST}:{node_dir.port}", role, *serves, me.id[:8], str(node_dir.pid()))
     out.print(table)
+    if spread and spread.has_whole:
+        say(f"spread databases: {spread}; the others are whole, on the shard with slot 0")
     for node_dir in cluster.members.removed:
         say(f"{node_dir.folder} is no longer a member of the cluster and was not started")
     for member in cluster.absent:
@@ -458,13 +516,13 @@ def _show_plain_addresses(cluster: LocalCluster, port: int) -> None:
         query = {"ssl_ca_certs": files.ca_file, "ssl_certfile": files.certificate, "ssl_keyfile": files.key}
         url += f"?{urlencode(query, safe='/')}"
     say(f"URL:          {'rediss' if files else 'redis'}://{url}")
-    unsharded = cluster.layout.is_unsharded
-    target = "the primary" if unsharded else "all shards"
+    is_relayed = not spread_of(cluster.entry)
+    target = "the primary" if is_relayed else "all shards"
     say(f"              (for any Redis client; every node's standalone port leads to {target})")
     if ports := [one for node_dir in cluster.node_dirs if (one := cluster.plain_ports(node_dir).sentinel)]:
         name = config(cluster.entry, "sentinel-master-name")
         say(f"Sentinels:    {' '.join(f'{HOST}:{one}' for one in ports)}, master name {name}")
-    if unsharded and not cluster.has_password and config(cluster.entry, "protected-mode") == "yes":
+    if is_relayed and not cluster.has_password and config(cluster.entry, "protected-mode") == "yes":
         say(
             "[WARNING] protected mode refuses the clients that a replica relays: "
             "set a password with --option requirepass=PASSWORD"

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from starling.testing import AdminError, Cluster, Options
+from starling.testing import AdminError, Cluster
 from starling.tools.cli import main
 
 pytestmark = pytest.mark.e2e
@@ -49,10 +49,14 @@ def test_a_takeover_counts_as_a_failover() -> None:
         assert cluster.primaries() == [replica]
 
 
-@pytest.mark.parametrize("option", [{"managed": True}, {"spares": 1}, {"one_address": True}])
-def test_a_self_managing_cluster_needs_three_primaries(option: dict) -> None:
-    with pytest.raises(ValueError, match="at least 3 in a self-managing cluster"):
-        Options(primaries=2, **option)
+@pytest.mark.parametrize(("primaries", "replicas", "spread"), [(1, 2, "none"), (2, 1, "all")])
+def test_a_self_managing_cluster_fails_over(primaries: int, replicas: int, spread: str) -> None:
+    with Cluster(primaries=primaries, replicas=replicas, write_acks="auto", one_address=True) as cluster:
+        assert (len(cluster.primaries()), str(cluster.spread)) == (primaries, spread)
+        cluster.client().set("a", 1)
+        cluster.primary_of("a").kill()
+        cluster.wait_failover()
+        assert cluster.client().get("a") == b"1"
 
 
 def test_chaos_runs_a_scenario_but_no_random_faults(

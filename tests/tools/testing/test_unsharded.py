@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from contextlib import closing
+from functools import partial
+
 import pytest
 import redis
 from redis.sentinel import Sentinel
@@ -9,7 +12,12 @@ from redis.sentinel import Sentinel
 from starling.testing import Cluster, Options
 from starling.tools.cli import main
 from starling.tools.dashboard.play.controller import ClusterPlay
+from starling.tools.dashboard.slot import inspect_slot
+from starling.tools.dashboard.tables import Tables
+from starling.tools.lib.client.connection import Client
 from starling.tools.lib.live.autopilot import summarize
+from starling.tools.lib.live.monitor import ClusterMonitor
+from tests.support.waiting import until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("testing")]
 
@@ -94,6 +102,31 @@ def test_the_marker_asks_for_one_with_tls_a_password_and_a_spare(fresh_starling_
     assert cluster.client(added).get("a") == b"1"
 
 
+def test_it_grows_in_place_and_is_reset_to_one_shard():
+    with Cluster(unsharded=True, replicas=1, write_acks="auto", spares=4, cluster_settle_ms=200) as cluster:
+        cluster.client().mset({"a": 1, "b": 2})
+        cluster.client(db=1).set("a", 3)
+        with cluster.writes(0.01) as writes:
+            cluster.grow(3, spread=1)
+        assert not writes.lost
+        assert (len(cluster.primaries()), str(cluster.spread)) == (3, "1")
+        assert cluster.primary_of("a") is cluster.primary_of("b") is not cluster.primary_of("a", db=1)
+
+        with closing(
+            ClusterMonitor(cluster.entry().admin.address, partial(Client, access=cluster.access))
+        ) as monitor:
+            until("the members", lambda: monitor.members and monitor.reference_node.spread)
+            found = inspect_slot(monitor, "a")["key"]
+            assert (found["types"], found["whole"]) == ([(1, "string")], [(0, "string")])
+            assert Tables().to_json(monitor) is None
+
+        cluster.primary_of("a", db=1).kill()
+        cluster.wait_failover()
+        assert (cluster.client().mget("a", "b"), cluster.client(db=1).get("a")) == ([b"1", b"2"], b"3")
+        cluster.reset()
+        assert (len(cluster.primaries()), str(cluster.spread)) == (1, "none")
+
+
 def test_the_tools_explain_a_standalone_port_and_back_up_through_it(cluster, tmp_path, capsys):
     (replica, *_), primary = cluster.replicas_of("a"), cluster.primary()
     where = f"127.0.0.1:{replica.standalone_port}"
@@ -111,7 +144,7 @@ def test_the_tools_explain_a_standalone_port_and_back_up_through_it(cluster, tmp
 
 def test_the_live_views_show_the_voters_and_offer_no_slot_moves(cluster):
     facts = dict(summarize(cluster.autopilot.status(), [], {}).facts)
-    assert facts["shape"].startswith("unsharded, 1 primary with 2 replicas")
+    assert facts["shape"].startswith("1 shard with 2 replicas")
     assert facts["voters"] == "3 of 3 reachable, 2 needed"
     offered = {action["name"] for action in ClusterPlay(cluster, []).describe()["actions"]}
     assert offered & {"kill", "move-slots", "rebalance"} == {"kill"}

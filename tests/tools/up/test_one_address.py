@@ -3,7 +3,7 @@
 import pytest
 import redis
 
-from starling.tools.lib.local import ports, unsharded
+from starling.tools.lib.local import plain_ports, ports
 from starling.tools.lib.local.cluster import HOST
 from starling.tools.lib.local.layout import Layout, write_layout
 from starling.tools.lib.local.ports import free_port
@@ -17,7 +17,7 @@ MANAGED = {"cluster-shards": "3", "cluster-replicas": "1"}
 @pytest.fixture
 def up(tmp_path, run, layouts, monkeypatch):
     """Runs `up` without starting nodes, on a new cluster or one with the `kept` options."""
-    for module in (ports, unsharded):
+    for module in (ports, plain_ports):
         monkeypatch.setattr(module, "require_unused", lambda *_: None)
 
     def output(kept, args):
@@ -36,7 +36,8 @@ def up(tmp_path, run, layouts, monkeypatch):
         (MANAGED, [], ["3", None]),
         (None, ["--one-address", "--primaries", 4], ["4", "6379"]),
         (None, ["--one-address", "--port", 6379], ["3", "6479"]),
-        (None, ["--one-address", "--unsharded"], [None, "6379"]),
+        (None, ["--one-address", "--unsharded"], ["1", "6379"]),
+        (None, ["--primaries", 2], ["2", None]),
         (MANAGED, ["--one-address"], ["3", "6379"]),
         ({}, ["--one-address", *options(cluster_shards=3)], ["3", "6379"]),
         (MANAGED | {"standalone-port": "6500"}, ["--one-address"], ["3", "6500"]),

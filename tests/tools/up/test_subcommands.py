@@ -87,7 +87,11 @@ def test_cluster_shards_sets_the_size_of_a_new_cluster(
 ) -> None:
     up = ["up", "--dir", str(tmp_path), "--port", "7100", "--option"]
     main([*up, "cluster-shards=4", "--replicas", "2"])
-    for args in (["cluster-shards=4", "--primaries", "5"], ["cluster-shards=x"], ["cluster-shards=2"]):
+    for args in (
+        ["cluster-shards=4", "--primaries", "5"],
+        ["cluster-shards=x"],
+        ["cluster-shards=1", "--replicas", "1"],
+    ):
         main([*up, *args])
     assert layouts == [Layout(7100, 4, 2, NEW_OPTIONS | {"cluster-shards": "4", "cluster-replicas": "2"})]
     assert "--primaries 5 contradicts cluster-shards=4" in capsys.readouterr().err

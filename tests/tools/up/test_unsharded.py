@@ -12,7 +12,7 @@ from redis.sentinel import Sentinel
 from starling.tools.lib.client.connection import Access
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.local import cluster as local
-from starling.tools.lib.local import ports, unsharded
+from starling.tools.lib.local import plain_ports, ports
 from starling.tools.lib.local.cluster import HOST, LocalCluster
 from starling.tools.lib.local.layout import Layout, read_layout, write_layout
 from starling.tools.lib.local.node_dir import running_nodes
@@ -29,6 +29,8 @@ UNSHARDED = {"cluster-unsharded": "yes", "cluster-replicas": "2", "standalone-po
     ("args", "taken", "expected"),
     [
         (["--unsharded"], 0, (7000, 2, "6379", "26379")),
+        (["--primaries", 1], 0, (7000, 2, "6379", "26379")),
+        (options(cluster_shards=1), 0, (7000, 2, "6379", "26379")),
         (options(cluster_unsharded="yes", cluster_replicas=4), 0, (7000, 4, "6379", "26379")),
         (["--unsharded", "--primaries", 1, "--replicas", 4], 6383, (7000, 4, "6479", "26379")),
         (["--unsharded", "--port", 6379], 0, (6379, 2, "6479", "26379")),
@@ -42,7 +44,7 @@ def test_a_new_cluster_takes_the_usual_ports_if_they_are_free(
         if port == taken:
             raise AdminError("taken")
 
-    for module in (ports, unsharded):
+    for module in (ports, plain_ports):
         monkeypatch.setattr(module, "require_unused", require_unused)
     run("up", "--dir", tmp_path / "c", *args, code=1)
     [one] = layouts
@@ -53,20 +55,21 @@ def test_a_new_cluster_takes_the_usual_ports_if_they_are_free(
 @pytest.mark.parametrize(
     ("kept", "args", "message"),
     [
-        (None, ["--unsharded", "--primaries", 3], "has one primary, not 3"),
+        (None, ["--unsharded", "--primaries", 3], "creates one primary, not 3"),
         (None, ["--unsharded", "--replicas", 1], "needs at least 2 replicas"),
         (None, ["--unsharded", "--replicas", 4, *options(cluster_replicas=3)], "--replicas 4 contradicts"),
         (None, ["--unsharded", *options(cluster_shards=3)], "cluster-shards contradicts"),
         (None, ["--unsharded", *options(cluster_seeds="a:1")], "sets cluster-seeds"),
-        (None, ["--unsharded", *options(cluster_unsharded="no")], "cluster-unsharded=no contradicts"),
+        (None, ["--primaries", 3, "--spread", 1], "--spread is for growing"),
         (None, ["--unsharded", *options(standalone_port=0)], "must be a port number"),
         (None, ["--unsharded", *options(sentinel_port="x")], "must be a port number"),
         (None, ["--unsharded", "--tls", *options(standalone_port=6400)], "use standalone-tls-port"),
-        (None, options(sentinel_port=26379), "created with --unsharded"),
+        (None, options(sentinel_port=26379), "sentinel-port needs a standalone-port"),
         (Layout(7000, 3, 1, {}), ["--unsharded"], "has a sharded cluster"),
-        (Layout(7000, 1, 2, UNSHARDED), ["--primaries", 4], "has one primary, not 4"),
+        (Layout(7000, 3, 1, {}), ["--primaries", 2], "need a self-managing cluster"),
+        (Layout(7000, 3, 1, {"cluster-shards": "3"}), ["--primaries", 1], "add --replicas 2"),
         (Layout(7000, 1, 2, UNSHARDED), options(cluster_replicas=0), "needs at least 2 replicas"),
-        (Layout(7000, 1, 2, UNSHARDED), options(cluster_unsharded="no"), "contradicts"),
+        (Layout(7000, 1, 2, UNSHARDED), options(cluster_shards=3), "is ignored beside cluster-unsharded"),
     ],
 )
 def test_contradictions_are_refused(tmp_path, run, layouts, kept, args, message):
@@ -130,12 +133,37 @@ def test_it_restarts_with_its_data_and_a_shared_password_and_grows_to_five_nodes
     assert ":PASSWORD@" in url_in(output)
     until("three voters", lambda: b"cluster_voters:3" in call(port, "CLUSTER", "INFO", access=access))
     assert counts([0, 1, 2, 4, 5]) == [6, 7, 8, 9, 10]
-    until("the Sentinel port", lambda: unsharded.sentinel_problem((HOST, sentinel + 5), Access()) == "")
+    until("the Sentinel port", lambda: plain_ports.sentinel_problem((HOST, sentinel + 5), Access()) == "")
     found = Sentinel([(HOST, sentinel + 5)])
     with found.sentinels[0], found.master_for("mymaster", db=5, password="shared") as primary:
         assert primary.get("count") == b"10"
     run("down", "--dir", folder)
     assert running_nodes(folder) == []
+
+
+def test_it_grows_to_two_shards_restarts_and_shrinks(tmp_path, run):
+    folder, port, standalone = tmp_path / "c", free_port(4), free_port(4)
+    up = ("up", "--detach", "--dir", folder)
+    given = options(standalone_port=standalone, sentinel_port=free_port(4), repl_diskless_sync_delay=0)
+    run(*up, "--unsharded", "--port", port, *given)
+    values = {f"key:{number}": b"%d" % number for number in range(50)}
+    with redis.Redis(HOST, standalone) as whole, redis.Redis(HOST, standalone, 1) as spread:
+        whole.mset(values)
+        for key, value in values.items():
+            spread.set(key, value)
+
+    def check():
+        with redis.Redis(HOST, standalone + 3) as whole, redis.Redis(HOST, standalone + 3, 1) as spread:
+            assert whole.eval("return redis.call('MGET', unpack(KEYS))", 50, *values) == [*values.values()]
+            assert spread.mget(values) == [*values.values()]
+
+    assert "spread databases: 1;" in run(*up, "--primaries", 2, "--replicas", 1, "--spread", 1)
+    check()
+    run("down", "--dir", folder)
+    assert "spread databases: 1;" in run(*up, "--unsharded")  # The first command does not shrink it.
+    check()
+    run(*up, "--primaries", 1, "--replicas", 2)
+    check()
 
 
 def test_the_printed_url_works_with_tls_and_a_password(tmp_path, run):

@@ -42,11 +42,11 @@ from starling.tools.lib.local.managed import (
 from starling.tools.lib.local.members import Members, find_members
 from starling.tools.lib.local.node_dir import NodeDir, running_nodes
 from starling.tools.lib.local.options import is_loopback_only, shape_directives, shape_in
+from starling.tools.lib.local.plain_ports import PlainPorts, port_names, reserve, shifted
 from starling.tools.lib.local.ports import BUS_OFFSET, require_free
 from starling.tools.lib.local.processes import NODE_COMMAND, start, stop, wait_until_serving
 from starling.tools.lib.local.shared_state import command_passwords, shared_values
 from starling.tools.lib.local.tls import TlsFiles, tls_files
-from starling.tools.lib.local.unsharded import PlainPorts, port_names, reserve, shifted
 from starling.tools.lib.members.form import form, wait_until_healthy
 from starling.tools.lib.members.saving import save_views
 from starling.tools.lib.migration.plan import assign_roles
@@ -242,8 +242,8 @@ class LocalCluster:
         created = [path for path in (*paths, *map(self._nodes_conf, self.node_dirs)) if not path.exists()]
         # A self-managing cluster would assign roles while form() does, so it is switched on afterwards.
         deferred = {name: value for name, value in self.layout.options.items() if name in UNMANAGED}
-        if self.layout.is_unsharded:
-            deferred = {}  # Only its own nodes can found it.
+        if founds_itself := shape_in(self.layout.options)[0] == 1:
+            deferred = {}  # A cluster that form() has made would spread all databases.
         interim = {name: UNMANAGED[name] for name in deferred}
         if interim != deferred:
             interim |= managed_databases(self.layout.options)
@@ -257,10 +257,10 @@ class LocalCluster:
                 self.start(node_dir, interim)
             for node_dir in self.node_dirs:
                 self.wait_until_serving(node_dir)
-            if self.layout.is_unsharded:
+            if founds_itself:
                 self._wait_until_founded(timeout_s)
             else:
-                assignments = assign_roles(list(self.clients), self.layout.replicas)
+                assignments = assign_roles(list(self.clients), self.layout.replicas, primaries_min=2)
                 form(assignments, self.clients, timeout_s=timeout_s, report=self._report)
                 start_managing(self.clients.values(), deferred, timeout_s, self._report)
                 for node_dir in self.node_dirs:
@@ -449,7 +449,8 @@ class LocalCluster:
         if node_dir.saved("daemonize"):
             remaining["daemonize"] = "no"  # A daemon would have another pid than the one that we record.
         chosen = {**tls, **remaining, **self._own(node_dir, self._explicit), **(options or {})}
-        if self.layout.is_unsharded and "protected-mode" not in self.layout.options:
+        has_port = self.layout.options.get(port_names(tls=self.layout.tls)[0], "0") != "0"
+        if has_port and "protected-mode" not in self.layout.options:
             # Protected mode refuses all relayed clients. The value follows `bind` at every start, because
             # CONFIG REWRITE may have saved "no" while the node was still out of other hosts' reach.
             bind = chosen.get("bind", " ".join(node_dir.saved_args("bind")))

@@ -12,7 +12,6 @@ from starling.tools.lib.files.durable import write_file
 from starling.tools.lib.files.text import read_text
 from starling.tools.lib.local.node_dir import NodeDir
 from starling.tools.lib.local.ports import LAST
-from starling.tools.lib.local.unsharded import is_unsharded
 
 LAYOUT_FILE = "cluster.json"
 
@@ -28,10 +27,6 @@ class Layout:
     replicas: int
     options: Mapping[str, str]
     tls: bool = False
-
-    @property
-    def is_unsharded(self) -> bool:
-        return is_unsharded(self.options)
 
     @property
     def ports(self) -> list[int]:

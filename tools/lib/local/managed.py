@@ -9,14 +9,14 @@ from starling.cluster.spec.options import DIRECTIVES
 from starling.tools.lib.client.connection import Client, show
 from starling.tools.lib.client.waiting import wait_until, when_loaded
 from starling.tools.lib.health.autopilot_status import AutopilotStatus, read_status
-from starling.tools.lib.local.unsharded import PlainPorts
+from starling.tools.lib.local.plain_ports import PORT_DIRECTIVES, PlainPorts
 from starling.tools.lib.nodes.topology import cluster_info
 
 UNMANAGED = {"cluster-shards": "0", "cluster-seeds": ""}
 """The directives with which nodes are started until they have their roles. They would otherwise
 find each other and assign roles at the same time.
 """
-CLOSED_PORTS = {"standalone-port": "0", "standalone-tls-port": "0"}
+CLOSED_PORTS = dict.fromkeys(PORT_DIRECTIVES, "0")
 """These go with UNMANAGED, because only a self-managing cluster can have the ports."""
 
 

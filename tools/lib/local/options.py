@@ -9,8 +9,9 @@ from pathlib import Path
 
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.local.passwords import is_set
-from starling.tools.lib.local.unsharded import REPLICAS_MIN, is_unsharded
 
+REPLICAS_MIN = 2
+"""With one shard and fewer replicas, the survivors of a failure are no majority."""
 _RESERVED = {
     # Each has the value that changes nothing, and advice.
     "port": (None, "use --port"),
@@ -71,18 +72,14 @@ def shape_in(options: Mapping[str, str]) -> tuple[int | None, int | None]:
     for name in ("cluster-shards", "cluster-replicas"):
         if name in options and not re.fullmatch(r"[0-9]{1,5}", options[name]):
             raise AdminError(f"{name} must be a number, not '{options[name]}'")
-    if is_unsharded(options):
-        return 1, int(options.get("cluster-replicas", REPLICAS_MIN))
-    if not (shards := int(options.get("cluster-shards", 0))):
+    is_unsharded = options.get("cluster-unsharded", "").lower() == "yes"
+    if not (shards := 1 if is_unsharded else int(options.get("cluster-shards", 0))):
         return None, None
-    if shards < 3:
-        raise AdminError("cluster-shards must be 0 or at least 3")
     return shards, int(options["cluster-replicas"]) if "cluster-replicas" in options else None
 
 
 def shape_directives(shards: int | None, replicas: int | None) -> dict[str, str]:
-    """Returns the directives for a shape. One shard is what cluster-unsharded already says."""
-    return ({} if shards == 1 else {"cluster-shards": str(shards)}) | {"cluster-replicas": str(replicas)}
+    return {"cluster-shards": str(shards), "cluster-replicas": str(replicas)}
 
 
 def is_loopback_only(bind: str) -> bool:

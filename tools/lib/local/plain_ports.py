@@ -1,4 +1,4 @@
-"""The directives of a local unsharded cluster, and any cluster's ports for plain clients.
+"""A local cluster's ports for clients without cluster support.
 
 In a cluster's options, a directive such as standalone-port has the first node's port. The other nodes follow
 at the same distances as their cluster ports.
@@ -15,10 +15,7 @@ from starling.tools.lib.client.connection import Access, Address, Client, show
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.local.ports import BUS_OFFSET, LAST, first_free, require_unused
 
-REPLICAS_MIN = 2
-"""With fewer, the survivors of a failure are no majority."""
 _FIRST_PORTS = (6379, 26379)
-SETTLE_MS = 500
 
 
 class PlainPorts(NamedTuple):
@@ -40,42 +37,16 @@ def port_names(*, tls: bool) -> list[str]:
 PORT_DIRECTIVES = (*port_names(tls=False), *port_names(tls=True))
 
 
-def is_unsharded(options: Mapping[str, str]) -> bool:
-    return options.get("cluster-unsharded", "").lower() == "yes"
-
-
-def require_consistent(given: Mapping[str, str], *, unsharded: bool, tls: bool) -> None:
-    """Raises AdminError for an option that contradicts the kind of cluster."""
-    if "cluster-unsharded" in given and is_unsharded(given) != unsharded:
-        raise AdminError(f"cluster-unsharded={given['cluster-unsharded']} contradicts an unsharded cluster")
+def require_valid_ports(given: Mapping[str, str], *, tls: bool) -> None:
+    """Raises AdminError for a port directive that the nodes could not use."""
     for name in filter(given.__contains__, PORT_DIRECTIVES):
-        if not unsharded and name not in ("standalone-port", "standalone-tls-port"):
-            raise AdminError(f"{name} needs a cluster that was created with --unsharded")
         if name not in port_names(tls=tls):
             instead = port_names(tls=tls)[port_names(tls=not tls).index(name)]
             raise AdminError(
                 f"{name} does not fit a cluster {'with' if tls else 'without'} --tls: use {instead}"
             )
-        least = int(unsharded and name == port_names(tls=tls)[0])
-        if not re.fullmatch(r"[0-9]{1,5}", given[name]) or not least <= int(given[name]) <= LAST + BUS_OFFSET:
+        if not re.fullmatch(r"[0-9]{1,5}", given[name]) or int(given[name]) > LAST + BUS_OFFSET:
             raise AdminError(f"{name} must be a port number, not '{given[name]}'")
-    if unsharded and given.get("cluster-shards", "0") != "0":
-        raise AdminError("cluster-shards contradicts an unsharded cluster, which has one shard")
-    if unsharded and "cluster-seeds" in given:
-        raise AdminError("`up` sets cluster-seeds of an unsharded cluster itself, so --option cannot")
-
-
-def first_options(
-    addresses: Sequence[Address], given: Mapping[str, str], report: Callable[[str], None], *, tls: bool
-) -> dict[str, str]:
-    """Returns the options with which these nodes found a cluster, with free ports where none are `given`."""
-    return {
-        "cluster-unsharded": "yes",
-        "cluster-seeds": " ".join(map(show, addresses)),
-        "cluster-replicas": str(len(addresses) - 1),
-        "cluster-settle-ms": str(SETTLE_MS),
-        **choose_ports([port for _, port in addresses], port_names(tls=tls), given, report),
-    }
 
 
 def choose_ports(
