@@ -1,4 +1,5 @@
-# One primary and two replicas that look like one standalone Redis to any client. docs/containers.md is the manual.
+# A cluster that looks like one standalone Redis to any client. It starts as one primary with two replicas, and can
+# grow to three shards. docs/containers.md is the manual.
 #
 #   export STARLING_PASSWORD=... COMPOSE_FILE=docker-compose.unsharded.yml
 #   docker compose up --build --detach
@@ -43,7 +44,7 @@ x-node: &node
       shift
       exec starling node --dir /data --appendonly yes --shutdown-on-sigterm failover --metrics-port 9121 \
         --cluster-enabled yes --cluster-node-timeout 5000 --cluster-announce-hostname $$name --port 7000 \
-        --cluster-unsharded yes --cluster-seeds "node1:7000 node2:7000 node3:7000" --cluster-write-acks 1 \
+        --cluster-shards 1 --cluster-seeds "node1:7000 node2:7000 node3:7000" --cluster-write-acks 1 \
         --standalone-port 6379 --standalone-replica-port 6380 --sentinel-port 26379 \
         --cluster-settle-ms 2000 --cluster-external-port 7001 --cluster-announce-client-port $$published_port \
         --cluster-announce-client-ipv4 ${STARLING_PUBLISH_IP:-127.0.0.1} --activedefrag yes "$$@"
@@ -71,6 +72,10 @@ x-node: &node
     retries: 6
     start_period: 1h
 
+x-further-node: &further
+  <<: *node
+  profiles: [grow]
+
 services:
   node1:
     <<: *node
@@ -94,6 +99,38 @@ services:
       - ${STARLING_PUBLISH_IP:-127.0.0.1}:${STARLING_PORT3:-6381}:6379
       - ${STARLING_PUBLISH_IP:-127.0.0.1}:${STARLING_PORT_PREFIX:-700}2:7001
     volumes: [data3:/data]
+
+  # These start only with COMPOSE_PROFILES=grow, as spares. `starling scale --nodes 3` drains them again.
+  node4:
+    <<: *further
+    command: node4 ${STARLING_PORT_PREFIX:-700}3 --cluster-ordinal 3
+    ports: ["${STARLING_PUBLISH_IP:-127.0.0.1}:${STARLING_PORT_PREFIX:-700}3:7001"]
+    volumes: [data4:/data]
+  node5:
+    <<: *further
+    command: node5 ${STARLING_PORT_PREFIX:-700}4 --cluster-ordinal 4
+    ports: ["${STARLING_PUBLISH_IP:-127.0.0.1}:${STARLING_PORT_PREFIX:-700}4:7001"]
+    volumes: [data5:/data]
+  node6:
+    <<: *further
+    command: node6 ${STARLING_PORT_PREFIX:-700}5 --cluster-ordinal 5
+    ports: ["${STARLING_PUBLISH_IP:-127.0.0.1}:${STARLING_PORT_PREFIX:-700}5:7001"]
+    volumes: [data6:/data]
+  node7:
+    <<: *further
+    command: node7 ${STARLING_PORT_PREFIX:-700}6 --cluster-ordinal 6
+    ports: ["${STARLING_PUBLISH_IP:-127.0.0.1}:${STARLING_PORT_PREFIX:-700}6:7001"]
+    volumes: [data7:/data]
+  node8:
+    <<: *further
+    command: node8 ${STARLING_PORT_PREFIX:-700}7 --cluster-ordinal 7
+    ports: ["${STARLING_PUBLISH_IP:-127.0.0.1}:${STARLING_PORT_PREFIX:-700}7:7001"]
+    volumes: [data8:/data]
+  node9:
+    <<: *further
+    command: node9 ${STARLING_PORT_PREFIX:-700}8 --cluster-ordinal 8
+    ports: ["${STARLING_PUBLISH_IP:-127.0.0.1}:${STARLING_PORT_PREFIX:-700}8:7001"]
+    volumes: [data9:/data]
 
   # An idle container for the tools: docker compose exec admin starling top node1:7000
   # It waits for healthy nodes, so `docker compose up --detach` returns only when the cluster is up.
@@ -153,4 +190,10 @@ volumes:
   data1:
   data2:
   data3:
+  data4:
+  data5:
+  data6:
+  data7:
+  data8:
+  data9:
   archive:

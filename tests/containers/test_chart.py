@@ -81,7 +81,7 @@ def test_directives_of_every_yaml_type_are_written_as_in_redis_conf(render):
 @pytest.mark.parametrize(
     ("settings", "error"),
     [
-        ("shards=2", "shards"),
+        ("shards=0", "shards"),
         ("shards=many", "shards"),
         ("shard=5", "shard"),
         ("replicas=-1", "replicas"),
@@ -95,7 +95,9 @@ def test_directives_of_every_yaml_type_are_written_as_in_redis_conf(render):
         ("auth.existingSecret=mine,auth.password=new", "edit that Secret"),
         ("auth.password=two\nlines", "password"),
         ("config.cluster-write-acks=2", "higher than replicas"),
-        ("shards=1", "shards"),
+        ("shards=1", "at least 3 pods"),
+        ("spread=1", "whole databases need unsharded=true"),
+        ("unsharded=true,spread=cache", "spread"),
         ("unsharded=true,shards=4", "has one shard"),
         ("unsharded=true,replicas=0", "at least 2 replicas"),
         ("unsharded=true,config.cluster-write-acks=3", "higher than replicas"),
@@ -192,6 +194,40 @@ def test_unsharded_has_the_standalone_port_at_6379(render, tmp_path, values, pod
     shape = f":7000 --shards 1 --replicas {options.cluster_replicas} --nodes {pods} --wait"
     output = run_script(manifests["Job"], tmp_path, **applied_variables(manifests))
     assert shape in re.sub(r" --tls .*tls\.key", "", output)
+
+
+@pytest.mark.parametrize(
+    ("values", "shape"),
+    [
+        ({"spread": 0}, "--shards 3 --replicas 2 --nodes 9 --spread 0"),
+        ({"spread": [1, 2], "shards": 2}, "--shards 2 --replicas 2 --nodes 6 --spread 1,2"),
+        ({"spread": "all", "shards": 4}, "--shards 4 --replicas 2 --nodes 12 --spread all"),
+        ({"spread": "1,2", "shards": 1}, "--shards 1 --replicas 2 --nodes 3"),
+        ({"spread": [], "shards": 3}, "--shards 1 --replicas 2 --nodes 3"),
+    ],
+)
+def test_only_spread_grows_an_unsharded_release_and_it_restarts_no_pod(render, tmp_path, values, shape):
+    before, after = render(unsharded=True), render(unsharded=True, **values)
+    assert options_of(after).wanted_shards() == 1
+    assert after["Service"] == before["Service"]
+    for name in ("template", "volumeClaimTemplates"):
+        assert after["StatefulSet"]["spec"][name] == before["StatefulSet"]["spec"][name]
+    assert "starling scale" not in run_script(after["Job"], tmp_path, **applied_variables(before))
+    assert f":7000 {shape} --wait" in run_script(after["Job"], tmp_path, **applied_variables(after))
+
+
+@pytest.mark.parametrize("kind", ["Job", "Check"])
+def test_a_grown_release_returns_to_one_shard_before_its_pods_go(render, tmp_path, kind):
+    applied = applied_variables(render(unsharded=True, spread=1))
+    output = run_script(render(unsharded=True)[kind], tmp_path, **applied)
+    assert ":7000 --shards 1 --replicas 2 --nodes 3 --wait-drained" in output
+
+
+@pytest.mark.parametrize(("shards", "replicas"), [(1, 2), (2, 1)])
+def test_a_release_for_cluster_clients_can_have_fewer_than_three_shards(render, shards, replicas):
+    manifests = render(shards=shards, replicas=replicas, spread="all")
+    assert options_of(manifests).wanted_shards() == shards
+    assert manifests["StatefulSet"]["spec"]["template"] == render()["StatefulSet"]["spec"]["template"]
 
 
 @pytest.mark.parametrize("kind", ["Job", "Check"])

@@ -297,6 +297,23 @@ def test_unsharded_loses_no_write_of_a_plain_client(unsharded, has_volumes):
 
 @long
 @pytest.mark.release
+@pytest.mark.parametrize("unsharded", ["growing"], indirect=True)
+def test_unsharded_grows_and_shrinks_in_place(unsharded):
+    release = unsharded
+    release.install()
+    pods = release.pods()
+    with release.writing() as report:
+        for values, count, spread in (("shards=2,spread=1", 6, "1"), ("shards=1", 3, "none")):
+            release.upgrade(values)
+            wait_for(f"{count} pods", lambda: len(release.pods()) == count)  # noqa: B023
+            field = f"cluster_spread_databases:{spread}"
+            wait_for(field, lambda: field in release.cli(f"{NAME}-0", "CLUSTER", "INFO"))  # noqa: B023
+            assert pods.items() <= release.pods().items()
+            assert_nothing_is_lost(report)
+
+
+@long
+@pytest.mark.release
 def test_without_volumes_a_rolling_upgrade_keeps_the_data(kubernetes):
     release = Release(kubernetes, "diskless")
     try:

@@ -73,6 +73,10 @@ class Site(ExitStack):
             self.shell(
                 "sed -i '/^standalone-split-transactions /d; $a standalone-split-transactions yes' 7000.conf"
             )
+        if release != NODE_COMMAND:
+            # Release 2.0 has only the older spelling for one shard, and no Sentinel port for more.
+            older = "/^sentinel-port /d" if self.is_sharded else "s/^cluster-shards 1$/cluster-unsharded yes/"
+            self.shell(f"sed -i '{older}' 7000.conf")
         self.follow(*start, 4, 5, 6, 7)
 
     def disk(self, name):

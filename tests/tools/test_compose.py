@@ -50,9 +50,21 @@ def test_the_build_context_has_everything_that_the_dockerfile_copies():
 def test_the_unsharded_file_has_the_same_hardening_and_health_check():
     services = yaml.safe_load((ROOT / "docker-compose.unsharded.yml").read_text())["services"]
     for name, service in services.items():
-        for key in SERVICES[name].keys() - {"networks", "entrypoint", "command", "ports", "depends_on"}:
-            assert service[key] == SERVICES[name][key], (name, key)
+        model = SERVICES.get(name) or SERVICES["node6"] | {"volumes": [f"data{name[-1]}:/data"]}
+        for key in model.keys() - {"networks", "entrypoint", "command", "ports", "depends_on"}:
+            assert service[key] == model[key], (name, key)
         assert all(each.startswith("${STARLING_PUBLISH_IP:-127.0.0.1}:") for each in service.get("ports", ()))
+
+
+def test_the_unsharded_file_has_six_further_nodes_that_scale_can_drain():
+    found = yaml.safe_load((ROOT / "docker-compose.unsharded.yml").read_text())
+    further = {name: each for name, each in found["services"].items() if each.get("profiles") == ["grow"]}
+    assert [*further] == [f"node{number}" for number in range(4, 10)]
+    for ordinal, (name, service) in enumerate(further.items(), 3):
+        published = f"${{STARLING_PORT_PREFIX:-700}}{ordinal}"
+        assert service["command"] == f"{name} {published} --cluster-ordinal {ordinal}"
+        assert service["ports"][0].endswith(f":{published}:7001")
+        assert f"data{ordinal + 1}" in found["volumes"]
 
 
 def test_the_one_address_file_only_adds_the_standalone_port():

@@ -7,10 +7,13 @@ shards: 3
 replicas: 1
 # Pods without data that wait to replace a failed one.
 spares: 0
-# With true, there is one shard, and the Service looks like one standalone Redis to any client. Leave `shards` as
-# it is. There are at least 2 replicas, and config.cluster-write-acks defaults to 1 without `cache`.
-# An upgrade cannot change this.
+# With true, the cluster starts with one shard, and the Service looks like one standalone Redis to any client, also
+# after it has grown. `shards` counts only together with `spread`. There are at least 2 replicas, and
+# config.cluster-write-acks defaults to 1 without `cache`. An upgrade cannot change this.
 unsharded: false
+# To grow from one shard to `shards`, the databases that are to use all shards: 1, [1, 2] or all. The others stay whole
+# on one shard, which needs `unsharded`. Without `unsharded`, only a release with one shard needs this to grow.
+spread: null
 # With true, the Service NAME-standalone lets clients without cluster support reach all shards, on port 6379.
 oneAddress: false
 # By default, no acknowledged write is lost while the volume of one in-sync copy survives. With true, writes wait for

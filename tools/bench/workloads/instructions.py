@@ -66,7 +66,7 @@ class Setup:
 
 _SHIPPED = {
     "cluster-enabled": "yes",
-    "cluster-unsharded": "yes",
+    "cluster-unsharded": "yes",  # A baseline of release 2.0 refuses `cluster-shards 1`.
     "cluster-node-timeout": "5000",
     "maxmemory": "2gb",
     "maxmemory-clients": "640mb",
@@ -75,6 +75,7 @@ _SHIPPED = {
 }
 _CACHE = {
     "cluster-name": "cache",
+    "standalone-split-transactions": "yes",
     "shutdown-on-sigterm": "failover force",
     "cluster-require-full-coverage": "no",
     "maxmemory-policy": "allkeys-lru",
@@ -85,6 +86,7 @@ _CACHE = {
 }
 _DURABLE = {
     "cluster-name": "durable",
+    "cluster-replicas": "2",
     "shutdown-on-sigterm": "failover",
     "maxmemory-policy": "noeviction",
     "cluster-write-acks": "1",

@@ -66,7 +66,7 @@ def endangered(status: dict[str, Any], pods: int) -> list[str]:
 
 
 def needed_voters(status: dict[str, Any], pods: int) -> list[str]:
-    """Returns the pod of an unsharded cluster that the update would stop while the majority depends on it."""
+    """Returns the pod that the update would stop while the majority of the listed voters depends on it."""
     ids = status.get("voters", ())
     voters = [each for each in status["members"] if each["id"] in ids]
     live = sorted((each for each in voters if each["health"] in ("ok", "loading")), key=ordinal)

@@ -39,6 +39,7 @@ port {{ $port }}
 {{- else if .Values.oneAddress }}
 standalone-{{ $suffix }} 6380
 {{- else if .Values.unsharded }}
+{{- /* This counts only when the cluster is founded, and stays when it grows. */}}
 cluster-unsharded yes
 standalone-{{ $suffix }} 6379
 standalone-replica-{{ $suffix }} 6380

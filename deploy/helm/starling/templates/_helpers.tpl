@@ -19,12 +19,24 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 app.kubernetes.io/component: node
 {{- end -}}
 
+{{/* The argument of `starling scale --spread`, or empty. `default` would take database 0 for a missing value. */}}
+{{- define "starling.spread" -}}
+{{- $spread := kindIs "invalid" .Values.spread | ternary "" (join "," .Values.spread) -}}
+{{- if not (or .Values.unsharded (has $spread (list "" "all"))) -}}
+{{- fail "whole databases need unsharded=true, whose Service suits any client; without it, spread can only be all" -}}
+{{- end -}}
+{{- $spread -}}
+{{- end -}}
+
 {{/* A template cannot tell the defaults of 3 shards and 1 replica from the user's, so `unsharded` accepts both. */}}
 {{- define "starling.shards" -}}
-{{- if and .Values.unsharded (not (has (int .Values.shards) (list 1 3))) -}}
-{{- fail "an unsharded cluster has one shard, so shards cannot be set; replicas sets its size" -}}
+{{- if or (include "starling.spread" .) (not .Values.unsharded) -}}
+{{- int .Values.shards -}}
+{{- else if has (int .Values.shards) (list 1 3) -}}
+1
+{{- else -}}
+{{- fail "an unsharded cluster has one shard until you set spread, the databases that are to use all shards" -}}
 {{- end -}}
-{{- if .Values.unsharded }}1{{ else }}{{ int .Values.shards }}{{ end -}}
 {{- end -}}
 
 {{- define "starling.replicas" -}}
@@ -35,7 +47,11 @@ app.kubernetes.io/component: node
 {{- end -}}
 
 {{- define "starling.pods" -}}
-{{- add (mul (include "starling.shards" .) (add1 (include "starling.replicas" .))) .Values.spares -}}
+{{- $pods := add (mul (include "starling.shards" .) (add1 (include "starling.replicas" .))) .Values.spares -}}
+{{- if lt $pods 3 -}}
+{{- fail "shards, replicas and spares must add up to at least 3 pods, because the first three are the seeds" -}}
+{{- end -}}
+{{- $pods -}}
 {{- end -}}
 
 {{/* The port for cluster clients and the admin subcommands. If unsharded, 6379 is the standalone port. */}}

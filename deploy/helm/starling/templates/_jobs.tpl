@@ -32,7 +32,8 @@ spec:
             - |
               if [ -n "$APPLIED_PODS" ] && [ "$APPLIED_UNSHARDED" != "{{ if .Values.unsharded }}yes{{ end }}" ]; then
                 echo "An upgrade cannot change the value unsharded. Nothing was changed." >&2
-                echo "Install a second release, and copy the data with starling backup and starling restore." >&2
+                echo "To change the number of shards, set shards, and spread to grow from one." >&2
+                echo "For other ports, install a second release, and copy the data with starling backup and starling restore." >&2
                 exit 1
               fi
               passwords() {
@@ -79,4 +80,5 @@ spec:
 {{- define "starling.scaleCommand" -}}
 starling scale {{ include "starling.entry" . }} \
   --shards {{ include "starling.shards" . }} --replicas {{ include "starling.replicas" . }} --nodes {{ include "starling.pods" . }}
+{{- if and (include "starling.spread" .) (ne (include "starling.shards" .) "1") }} --spread {{ include "starling.spread" . }}{{ end }}
 {{- end -}}

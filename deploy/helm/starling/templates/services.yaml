@@ -1,5 +1,5 @@
 # Cluster and Sentinel clients connect here first, and are then given the pods' own addresses. The other clients of
-# an unsharded cluster stay, and any pod relays them to the primary.
+# an `unsharded` release stay, and any pod passes their requests on, however many shards it has grown to.
 apiVersion: v1
 kind: Service
 metadata:

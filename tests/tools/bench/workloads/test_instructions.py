@@ -25,6 +25,8 @@ def test_the_settings_equal_the_shipped_file(name):
     text = (Path(__file__).parents[4] / f"deploy/{name}.conf").read_text()
     lines = filter(None, (shlex.split(line, comments=True) for line in text.splitlines()))
     shipped = {first: " ".join(rest) for first, *rest in lines if first not in ("port", "dir")}
+    assert shipped.pop("cluster-shards") == "1"
+    shipped["cluster-unsharded"] = "yes"
     ours = directives(BY_NAME[name], STARLING, 7000, 7000, Path("secret"))
     assert ours == shipped | {key: ours[key] for key in shipped if key.endswith(("-port", "-file", "-seeds"))}
 
