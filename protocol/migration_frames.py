@@ -35,6 +35,8 @@ class FrameKind(IntEnum):
     """A COMMANDS frame that belongs right after SNAPSHOT_END. Only a target that offers a buffer gets it."""
     INDEXES = 11
     """The payload has the definitions of the search indexes."""
+    SPREAD = 12
+    """Comes first, with the source's DatedSpread as text. It needs the capability GROWTH."""
 
 
 class Frame(NamedTuple):

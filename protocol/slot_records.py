@@ -18,6 +18,8 @@ The JSON object may have these members; unknown ones are ignored:
 - owners, [claim, ...]: the claims of the nodes that have taken slots from the primary.
 - save, number: replicas are to write the keys from other shards to disk (cluster/node/migration/saving.py).
 - import, text: the stage of `starling import`, or "" once it has ended (commands/cluster/importing.py).
+- spread, [cluster id, term:number:databases]: the spread databases (protocol/spread.py). The slots of marks
+  and migrations concern only those.
 """
 
 from __future__ import annotations
@@ -28,6 +30,7 @@ from typing import Any, Final
 
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.messages import ClaimFact
+from starling.protocol.spread import DatedSpread, parse_dated_spread
 from starling.protocol.values import mutable
 
 PREFIX: Final = b"slot-state:"
@@ -54,6 +57,8 @@ class SlotRecord:
     owners: tuple[ClaimFact, ...] = ()
     save: int = 0
     import_stage: str | None = None
+    spread: DatedSpread | None = None
+    cluster_id: str = ""
 
 
 def is_record(argv: list[bytes]) -> bool:
@@ -88,6 +93,8 @@ def encode(record: SlotRecord) -> bytes:
         present["migrations"] = record.migrations
     if record.import_stage is not None:
         present["import"] = record.import_stage
+    if record.spread is not None:
+        present["spread"] = record.cluster_id, str(record.spread)
     return PREFIX + json.dumps(present, separators=(",", ":")).encode()
 
 
@@ -112,6 +119,8 @@ def decode(data: bytes) -> SlotRecord:
             tuple(_claim(*fields) for fields in members.get("owners", ())),
             abs(int(members.get("save", 0))),
             str(members["import"]) if "import" in members else None,
+            parse_dated_spread(members["spread"][1]) if "spread" in members else None,
+            str(members["spread"][0]) if "spread" in members else "",
         )
     except (TypeError, AttributeError, LookupError, OverflowError, RecursionError) as error:
         raise ValueError(f"malformed slot record: {error}") from error

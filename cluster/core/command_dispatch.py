@@ -7,7 +7,7 @@ from starling.cluster.core import server_reports as reports
 from starling.cluster.core import unsharded
 from starling.cluster.core.components import Components
 from starling.cluster.core.data.autopilot_io import AutopilotCommand
-from starling.cluster.core.data.migration_commands import MigrationCommand
+from starling.cluster.core.data.migration_commands import MigrationCommand, StartExport
 from starling.cluster.core.data.shared_io import SharedCommand
 from starling.cluster.core.effects import DataChosen
 from starling.cluster.core.failover.elections import missed_writes
@@ -44,6 +44,11 @@ class CommandDispatch:
     def execute(self, command: admin.AdminCommand) -> str:
         if self._slot_map.own_migrations or self._slot_map.replicated.import_stage:
             admission.check_command(self._members, self._slot_map, command)
+        if isinstance(
+            command, (StartExport, admin.SetSlotMigrating, admin.SetSlotImporting, admin.SetSlotNode)
+        ):
+            agreed = self._to.autopilot.agreed_record
+            admission.check_spread(self._members, self._slot_map, self._management, agreed, command)
         if self._identity.holder_address and isinstance(command, _NEED_THE_ID):
             raise admin.CommandRefused(f"ERR {self._identity.refusal}")
         if self._env.settings.unsharded:
@@ -106,6 +111,8 @@ class CommandDispatch:
                 self._to.discovery.execute(command)
             case reports.ArchiverExpected():
                 self._archiving.expect(is_expected=command.is_expected)
+            case reports.SpreadLearned():
+                self._management.adopt_spread(command.dated)
             case admin.Publish():
                 self._to.publishing.publish(command)
             case _ if isinstance(command, AutopilotCommand):

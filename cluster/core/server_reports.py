@@ -9,6 +9,7 @@ from starling.cluster.core.data.saved_data import SavedData
 from starling.protocol.gossip.health import IndexState, NodeHealth
 from starling.protocol.gossip.messages import ClaimFact
 from starling.protocol.position import DataReport, Position
+from starling.protocol.spread import DatedSpread
 from starling.protocol.values import value
 
 
@@ -125,6 +126,13 @@ class MarksReplicated:
 
 
 @value
+class SpreadLearned:
+    """The spread databases, as the replication stream, a file or a slot migration has stated them."""
+
+    dated: DatedSpread
+
+
+@value
 class ArchiverExpected:
     """An archiver has reported to this node, or an operator has retired it."""
 
@@ -192,6 +200,7 @@ ServerReport: TypeAlias = (
     | MarksReplicated
     | NodesListed
     | ArchiverExpected
+    | SpreadLearned
     | KeysLoaded
     | ConnectionRefused
     | HostnameResolved

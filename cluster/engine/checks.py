@@ -26,6 +26,7 @@ from starling.protocol.gossip import slotset
 from starling.protocol.resp.large_bulks import has_large, is_huge
 from starling.protocol.resp.primitives import command_bytes
 from starling.protocol.resp.types import LATER, ErrorReply, Reply
+from starling.protocol.spread import HOME_SLOT
 
 PASS: Final = None
 """A pre-execution check returns this to let the request proceed."""
@@ -201,17 +202,15 @@ def check_database(server: Server, request: Request) -> Reply:  # noqa: ARG001 -
 
 def check_slot(server: Server, request: Request) -> Reply:
     """In cluster mode, rejects or redirects a request unless its keys are in one slot that this node
-    serves. In an unsharded cluster all slots have the same owner, so the first key stands for the others.
+    serves.
     """
     core = server.core
     if core is None or request.session.kind is Kind.PRIMARY:
         return PASS
     keys = keys_of(request.entry, request.argv, request.queued)
-    slot = common_slot(keys if server.is_sharded else keys[:1])
+    slot = _slot_of(server, request, keys)
     if slot == NO_KEYS:
-        if server.is_sharded or not _spans_slots(request):
-            return PASS
-        slot = 0
+        return PASS
     if slot == SEVERAL_SLOTS:
         return ErrorReply(b"CROSSSLOT Keys in request don't hash to the same slot")
     count, missing = len(keys), 0
@@ -238,6 +237,32 @@ def check_slot(server: Server, request: Request) -> Reply:
         # A script cannot wait halfway. It gets here only with a key that it has not declared.
         return HAND_OVER_STUCK if session.address == SCRIPT_ADDRESS else _await_hand_over(server)
     return PASS
+
+
+def _slot_of(server: Server, request: Request, keys: list[bytes]) -> int:
+    """Returns the slot whose owner must run a request, NO_KEYS or SEVERAL_SLOTS."""
+    if not keys:
+        return HOME_SLOT if _needs_home(server, request) else NO_KEYS
+    if server.is_spread(request.session.database) or (server.is_sharded and "pubsub" in request.entry.flags):
+        return common_slot(keys)  # Shard channels belong to no database.
+    if request.entry.name == "migrate" and (slot := common_slot(keys)) in server.slot_state.marks:
+        return slot  # redis-cli moves the keys of all databases from database 0.
+    return HOME_SLOT
+
+
+def _needs_home(server: Server, request: Request) -> bool:
+    """Returns whether a request without keys is about whole databases, which other shards lack."""
+    if not server.is_spread(0) and (_spans_slots(request) or (server.is_sharded and request.entry.is_search)):
+        return True
+    stream = request.session.origin.stream
+    if (
+        stream is None
+        or stream.slots
+        or request.entry.is_search
+        or server.is_spread(request.session.database)
+    ):
+        return False
+    return request.any("write") or request.any("readonly") or request.any("runs_scripts")
 
 
 def _spans_slots(request: Request) -> bool:
@@ -269,6 +294,8 @@ def check_hand_over(server: Server, request: Request) -> Reply:
     ):
         return PASS
     keyless = [entry for entry, argv in request.commands() if not keys_of(entry, argv, [])]
+    if not server.is_spread(request.session.database):
+        keyless = [each for each in keyless if not (each.runs_scripts or each.name in ("flushdb", "swapdb"))]
     if [1 for entry in keyless if entry.writes]:
         return _await_hand_over(server)
     if core.slot_map.held_slots and [1 for entry in keyless if entry.runs_scripts]:
@@ -532,7 +559,7 @@ def check_late_asking(server: Server, request: Request) -> Reply:
     if is_queued or not (request.any("write") or request.any("runs_scripts")):
         return PASS
     keys = keys_of(request.entry, request.argv, request.queued)
-    if common_slot(keys) not in core.importing:
+    if _slot_of(server, request, keys) not in core.importing:
         return PASS
     is_redirected = server.host.migrations.is_redirected(session, database_keys(session, request.commands()))
     if is_redirected is None:

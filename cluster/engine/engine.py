@@ -167,7 +167,7 @@ class Engine:
         """
         session.enqueue(argv)
         if self._slot_stats.is_enabled:
-            self._slot_stats.add(session.slot, 0, command_bytes(argv), 0)
+            self._slot_stats.add(self._server.counted_slot(session), 0, command_bytes(argv), 0)
         if session.queued_bytes <= self._server.options.client_query_buffer_limit:
             return QUEUED
         self._server.host.log(
@@ -263,7 +263,7 @@ class Engine:
         queued = self._queued(session) if found.name == "exec" else []
         request = Request(self._server, session, argv, found, queued)
         router, checks = session.origin.router, CHECKS if session.origin.stream is None else STREAM_CHECKS
-        if self._server.is_sharded and found.is_fanned_out(session):
+        if self._server.is_spread(0) and found.is_fanned_out(session):
             checks = FAN_OUT_CHECKS
         for check in SENTINEL_CHECKS if is_sentinel else checks if router is None else ENTRY_CHECKS:
             error = check(self._server, request)
@@ -272,7 +272,7 @@ class Engine:
                 return self._postpone(session, argv, WaitReason.PAUSE if is_paused else WaitReason.NODE)
             if type(error) is ErrorReply:
                 return self._reject(session, found, error)
-        if queued and (self._slot_stats.is_enabled or not self._server.is_sharded):
+        if queued and (self._slot_stats.is_enabled or not self._server.is_spread(session.database)):
             session.slot = self._fast_path.with_watched(session, common_slot(keys_of(found, argv, queued)))
         elif found.is_keyed:
             session.slot = found.slot(argv)

@@ -141,10 +141,10 @@ class Executor:
         """Does the work that follows a client's request, but not each command of a transaction or script."""
         self._loop.command_ns += spent_ns
         if self._slot_stats.is_enabled:
-            self._slot_stats.add(session.slot, spent_ns, command_bytes(argv), 0)
+            self._slot_stats.add(self._server.counted_slot(session), spent_ns, command_bytes(argv), 0)
         is_atomic = entry.is_atomic
         if session.slot == _SEVERAL_SLOTS:
-            if self._server.is_sharded and is_split_read(session, entry):
+            if self._server.is_spread(session.database) and is_split_read(session, entry):
                 is_atomic = False  # A transaction must not mix the slots of the keys that have expired.
                 if self._slot_stats.is_enabled:
                     count_by_slot(self._slot_stats, argv, reply, spent_ns)
@@ -259,7 +259,7 @@ class Executor:
         self._loop.command_ns += spent_ns
         if spent_ns >= self._server.slow_threshold_usec * 1000:
             self._server.record_latency("command-unblocking", spent_ns)
-        self._slot_stats.add(session.slot, spent_ns, 0, 0)
+        self._slot_stats.add(self._server.counted_slot(session), spent_ns, 0, 0)
         if session.tracking is not None and reply is not LATER:
             # The change that woke the client has invalidated the key, which it has now read again.
             self._track(session, session.tracking, entry, waiter.argv)
@@ -372,7 +372,9 @@ class Executor:
         session.write_offset = self._replication.offset
         if self._slot_stats.is_enabled and session.write_offset != offset:
             replicas = len(self._server.primary_side.replicas)
-            self._slot_stats.add(session.slot, 0, 0, (session.write_offset - offset) * replicas)
+            self._slot_stats.add(
+                self._server.counted_slot(session), 0, 0, (session.write_offset - offset) * replicas
+            )
 
 
 def _record_latency(

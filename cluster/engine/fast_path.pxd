@@ -11,7 +11,7 @@ from starling.protocol.keyslot cimport key_slot
 from starling.protocol.resp.large_bulks cimport is_huge
 from starling.protocol.resp.primitives cimport command_bytes
 
-cdef int _NO_KEYS, _SEVERAL_SLOTS
+cdef int _NO_KEYS, _SEVERAL_SLOTS, _HOME_SLOT
 cdef object _NORMAL
 
 
@@ -36,6 +36,7 @@ cdef class FastPath:
     cdef bint _reads_here(self, Session session) except -1
     @cython.locals(slot=cython.int)
     cdef inline bint _serves_keys(self, Session session, CommandEntry entry, list argv) except -1
+    cdef bint _may_need_home(self, Session session, CommandEntry entry) except -1
     @cython.locals(entry=CommandEntry, slot=cython.int, common=cython.int, argv=list)
     cdef bint _may_run_queue(self, Session session) except -1
     cpdef int with_watched(self, Session session, int slot) except -3

@@ -14,8 +14,9 @@ from starling.cluster.session.session import NO_KEYS, SEVERAL_SLOTS, Kind, Sessi
 from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.large_bulks import is_huge
 from starling.protocol.resp.primitives import command_bytes
+from starling.protocol.spread import HOME_SLOT
 
-_NO_KEYS, _SEVERAL_SLOTS, _NORMAL = NO_KEYS, SEVERAL_SLOTS, Kind.NORMAL
+_NO_KEYS, _SEVERAL_SLOTS, _HOME_SLOT, _NORMAL = NO_KEYS, SEVERAL_SLOTS, HOME_SLOT, Kind.NORMAL
 """C constants in the compiled build."""
 
 
@@ -105,28 +106,38 @@ class FastPath:
         - This node is a replica for the slot, and a READONLY client is reading.
         - The slot is being imported and the request is RESTORE-ASKING, of which a migration sends thousands.
 
-        In an unsharded cluster all slots have the same owner, so slot 0 stands for several.
+        The keys of a whole database all belong to the home slot.
         """
         assert self._core is not None and self._serving_slots is not None
         slot = session.slot = entry.slot(argv) if entry.is_keyed else _NO_KEYS
-        if slot < 0:
-            if slot == _NO_KEYS and (self._server.is_sharded or not entry.spans_slots):
-                return not ((entry.writes or entry.runs_scripts) and self._server.slot_state.holds_writes)
-            if self._server.is_sharded:
-                return is_split_read(session, entry) and serves_all(self._serving_slots, argv)
-            slot = 0
+        if slot == _NO_KEYS:
+            if self._may_need_home(session, entry) and not self._serving_slots[_HOME_SLOT]:
+                return False
+            return not ((entry.writes or entry.runs_scripts) and self._server.slot_state.holds_writes)
+        if not self._server.is_spread(session.database) and not (
+            self._server.is_sharded and "pubsub" in entry.flags
+        ):
+            slot = _HOME_SLOT
+        elif slot < 0:
+            return is_split_read(session, entry) and serves_all(self._serving_slots, argv)
         if self._serving_slots[slot]:
             return True
         if session.readonly and entry.only_reads:
             return bool(self._core.reading[slot])
         return entry.implies_asking and self._core.slot_map.accepts_asking(slot)
 
+    def _may_need_home(self, session: Session, entry: CommandEntry) -> bool:
+        """Covers _needs_home() in checks.py."""
+        if entry.is_search:
+            return not self._server.is_spread(0)
+        return session.stream is not None and not self._server.is_spread(session.database)
+
     def _may_run_queue(self, session: Session) -> bool:
         """Returns whether EXEC may skip the pre-execution checks, provided that no node-wide condition (such
         as a pause) requires them.
 
         Every queued command must have keys and must not run scripts. In cluster mode, this node must serve
-        the keys, and in a sharded cluster they must be in one slot. Commands without keys are excluded
+        the keys, and in a spread database they must be in one slot. Commands without keys are excluded
         because they may change how the client is served (ASKING, for example).
         """
         assert session.queue is not None
@@ -143,15 +154,15 @@ class FastPath:
         session.slot = self.with_watched(session, common)
         if self._serving_slots is None or common == _NO_KEYS:
             return True
-        if common == _SEVERAL_SLOTS:
-            return not self._server.is_sharded and bool(self._serving_slots[0])
-        return bool(self._serving_slots[common])
+        if not self._server.is_spread(session.database):
+            return bool(self._serving_slots[_HOME_SLOT])
+        return common != _SEVERAL_SLOTS and bool(self._serving_slots[common])
 
     def with_watched(self, session: Session, slot: int) -> int:
-        """Returns the slot of a transaction, for the count of cross-slot requests. A sharded cluster could
+        """Returns the slot of a transaction, for the count of cross-slot requests. A spread database could
         not watch keys on behalf of a transaction that runs on another node.
         """
-        if session.watched and not self._server.is_sharded:
+        if session.watched and not self._server.is_spread(session.database):
             for _, key in session.watched:
                 slot = merge_slots(slot, key_slot(key))
         return slot

@@ -65,6 +65,7 @@ _PROTECTED: Final = ErrorReply(
     b"DENIED The key's node is in protected mode. Set a password, or protected-mode no"
 )
 _ONLY_SEARCH: Final = ErrorReply(b"TRYAGAIN The key's node knows of no standalone-port in this cluster")
+OTHER_SPREAD: Final = ErrorReply(b"TRYAGAIN The nodes disagree about which databases are spread")
 _OTHER_SLOTS: Final = ErrorReply(b"TRYAGAIN A shard does not serve the expected slots")
 
 
@@ -88,7 +89,14 @@ def session_fields(server: Server, session: Session) -> list[bytes]:
     flags = b"P" * (user is not None and user.needs_password) + b"T" * session.no_touch
     flags += b"D" * (user is not None and not user.enabled) + b"E" * session.no_evict
     names = session.name, session.lib_name, session.lib_version
-    return [name, flags, b"%d" % session.protocol, *names, b"%d" % session.database]
+    return [
+        name,
+        flags,
+        b"%d" % session.protocol,
+        *names,
+        b"%d" % session.database,
+        str(server.spread).encode(),
+    ]
 
 
 def control(server: Server, session: Session, stream: StreamState, argv: list[bytes]) -> Reply:
@@ -145,6 +153,8 @@ def _resume(server: Server, session: Session, stream: StreamState, fields: list[
         stream.halt = b"NOPERM This user is disabled on the key's node"
     elif not stream.user and server.is_protected() and not stream.is_local:
         stream.halt = _PROTECTED
+    elif (fields[8] if len(fields) > 8 else b"all") != str(server.spread).encode():
+        stream.halt = OTHER_SPREAD
     elif database >= len(server.databases):
         stream.halt = missing_database(server, database)
     else:
@@ -175,6 +185,9 @@ def _check_stream(server: Server, request: Request) -> Reply:
     assert stream is not None and core is not None
     if stream.halt:
         return ErrorReply(stream.halt)
+    if stream.note and not server.is_spread(0):  # The query began before the cluster had shrunk.
+        stream.note = ()
+        return OTHER_SPREAD
     if stream.is_for_search and request.entry.spec.group == "search":
         return PASS
     if stream.is_for_search and not routes_clients(core):
@@ -191,7 +204,8 @@ def _check_stream(server: Server, request: Request) -> Reply:
 
 def _check_slots(server: Server, request: Request) -> Reply:
     """The entry node splits a refused read by slot, and so learns of any redirect."""
-    if not is_split_read(request.session, request.entry) or request.entry.slot(request.argv) != SEVERAL_SLOTS:
+    is_split = server.is_spread(request.session.database) and is_split_read(request.session, request.entry)
+    if not is_split or request.entry.slot(request.argv) != SEVERAL_SLOTS:
         return checks.check_slot(server, request)
     assert server.core is not None
     return PASS if serves_all(server.core.serving, request.argv) else _OTHER_SLOTS

@@ -35,6 +35,7 @@ from starling.cluster.spec.shard_limits import KEYLESS_IN_SCRIPT, NO_CLUSTER, UN
 from starling.cluster.spec.uncertain import Uncertain, invites_resend
 from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.types import LATER, ErrorReply, Reply
+from starling.protocol.spread import HOME_SLOT
 
 _NO_KEYS, _SEVERAL_SLOTS, _PLAIN_ORIGIN = NO_KEYS, SEVERAL_SLOTS, PLAIN_ORIGIN
 """C constants in the compiled build."""
@@ -291,7 +292,9 @@ class ScriptCalls:
         running.began_ns = server.clock.stopwatch_ns()
         running.is_read_only = reads_only or _declares(flags, "no-writes")
         running.is_oom = server.is_oom and not _declares(flags, "allow-oom")
-        running.may_cross_slots = not server.is_sharded or flags is None or "allow-cross-slot-keys" in flags
+        running.may_cross_slots = (
+            not server.is_spread(ctx.session.database) or flags is None or "allow-cross-slot-keys" in flags
+        )
         self._has_left_slot = False
         self._inherit_client(ctx)
         self._scripting.running = running
@@ -318,12 +321,12 @@ class ScriptCalls:
             self.protocol = protocol
 
     def _check(self, flags: frozenset[str] | None, session: Session, reads_only: bool) -> None:
-        """Raises CommandError if the script's shebang flags forbid running it here: in a sharded cluster, on
+        """Raises CommandError if the script's shebang flags forbid running it here: in a spread database, on
         a stale replica, or through a read-only command such as EVAL_RO.
         """
         server = self._server
         if _declares(flags, "no-cluster"):
-            if server.is_sharded:
+            if server.is_spread(session.database):
                 raise CommandError("ERR Can not run script on cluster, 'no-cluster' flag is set.")
             session.slot = _SEVERAL_SLOTS
             server.shard_log.add(NO_CLUSTER, session.last_command, session, [])
@@ -455,13 +458,13 @@ class ScriptCalls:
         slot = entry.slot(argv)
         if slot == _NO_KEYS:
             return None
-        if not server.is_sharded:
+        if not server.is_spread(client.database):
             if (slot != client.slot or slot < 0) and not self._has_left_slot:
                 self._log_undeclared(entry, argv, slot, running)
             client.slot = merge_slots(client.slot, slot)  # for the count of cross-slot requests
             if server.core is None:
                 return None
-            slot = max(slot, 0)
+            slot = HOME_SLOT
         elif slot != client.slot and client.origin.stream and slot != self._declared_slot(running.argv):
             return SCRIPT_LEFT_SLOT  # Even if this node has the slot, the script would fail after scaling.
         if slot < 0 or not self._serving_slots[slot]:
@@ -491,14 +494,19 @@ class ScriptCalls:
     def _check_keyless(self, entry: CommandEntry, argv: list[bytes], running: RunningScript) -> bytes | None:
         """Checks a command for all keys. A routed script may list only the keys of its own slot."""
         server, client = self._server, self._context.client
-        slot = listed_slot(entry.name, argv)
-        if slot is not None and slot == self._declared_slot(running.argv):
+        slot, is_routed = listed_slot(entry.name, argv), client.origin.stream is not None
+        is_listed = slot is not None and slot == self._declared_slot(running.argv)
+        if not server.is_spread(client.database):
+            if not is_listed:
+                server.shard_log.add(KEYLESS_IN_SCRIPT, entry.name, client, [])
+            return SCRIPT_LEFT_SLOT if is_routed and server.is_sharded and entry.name == "flushall" else None
+        if is_listed:
             core = server.core
             is_split = core is not None and (slot in core.migrating or slot in core.importing)
-            return _interruption(running, _NOT_LOCAL) if is_split and client.origin.stream else None
-        if not server.is_sharded:
-            server.shard_log.add(KEYLESS_IN_SCRIPT, entry.name, client, [])
-        return SCRIPT_LEFT_SLOT if client.origin.stream and not entry.is_search else None
+            return _interruption(running, _NOT_LOCAL) if is_split and is_routed else None
+        if entry.is_search:
+            return None if server.is_spread(0) else b"ERR " + _NOT_LOCAL
+        return SCRIPT_LEFT_SLOT if is_routed else None
 
     def _log_undeclared(
         self, entry: CommandEntry, argv: list[bytes], slot: int, running: RunningScript

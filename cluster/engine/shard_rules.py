@@ -51,7 +51,7 @@ def command_kind(entry: CommandEntry, argv: list[bytes], server: Server, is_in_t
 
 def log_command(server: Server, session: Session, entry: CommandEntry, argv: list[bytes]) -> None:
     """Takes a request, or a command that EXEC runs, whose entry says that it may be refused."""
-    if server.is_sharded:
+    if server.is_spread(session.database):
         return
     kind = command_kind(entry, argv, server, session.queue is not None)
     if kind:

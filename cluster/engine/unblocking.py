@@ -18,7 +18,6 @@ from starling.cluster.session.waiters import Waiter
 from starling.cluster.session.waits import WaitReason
 from starling.cluster.session.watches import DbKey
 from starling.cluster.spec.uncertain import is_uncertain
-from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.types import LATER, ErrorReply, Reply
 
 ROLE_CHANGED = ErrorReply(
@@ -92,7 +91,10 @@ class Unblocker:
             self._fast_path.allows_writes()
             and session.restricted_user is None
             and not (server.near_limit or server.in_transfer)
-            and (server.core is None or server.core.serving[key_slot(waiter.keys[0])])
+            and (
+                server.core is None
+                or server.core.serving[server.spread.slot(session.database, waiter.keys[0])]
+            )
         ):
             return PASS
         entry = self._table.find(waiter.argv)
@@ -183,7 +185,7 @@ class Unblocker:
         if not core.is_ok:
             return CLUSTER_DOWN
         error = core.route(
-            key_slot(waiter.keys[0]),
+            self._server.spread.slot(waiter.session.database, waiter.keys[0]),
             writes=self._writes(waiter),
             readonly=waiter.session.readonly,
             asking=True,

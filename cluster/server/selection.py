@@ -63,7 +63,7 @@ def use_other_database(ctx: Context, action: str) -> None:
 
 def _check_available(ctx: Context, action: str) -> None:
     server, origin = ctx.server, ctx.session.origin
-    if not server.is_sharded:
+    if not server.is_sharded or server.spread.has_whole:  # A cluster that has grown keeps its databases.
         return
     if len(server.databases) == 1:
         remedy = ". Use database 0 with key prefixes, or raise cluster-databases"
@@ -81,7 +81,20 @@ def index_to_select(ctx: Context, text: bytes) -> int:
     if index != 0:
         _check_available(ctx, "SELECT")
     database(ctx, index)
+    if ctx.server.is_sharded and (ctx.session.queue is not None or ctx.server.runner.is_nested()):
+        check_same_kind(ctx, index, "SELECT in a transaction or script")
     return index
+
+
+def check_same_kind(ctx: Context, index: int, action: str) -> None:
+    """Raises CommandError if a key of database `index` may be on another shard than in the selected one."""
+    server = ctx.server
+    if server.is_spread(index) != server.is_spread(ctx.db.index) and ctx.session.kind is not Kind.PRIMARY:
+        spread, whole = (index, ctx.db.index) if server.is_spread(index) else (ctx.db.index, index)
+        raise CommandError(
+            f"ERR {action} cannot combine database {spread}, which is spread over the shards, with database "
+            f"{whole}, which is whole"
+        )
 
 
 def set_has_database(session: Session, *, has_database: bool) -> None:

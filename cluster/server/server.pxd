@@ -53,6 +53,7 @@ cdef class Server:
     cdef object __weakref__
 
     cpdef bint is_spread(self, Py_ssize_t database) except -1
+    cpdef int counted_slot(self, Session session) except -3
     cpdef PubSub pubsub_of(self, Session session)
     @cython.locals(user=User)
     cpdef authenticate_as_default(self, Session session)

@@ -42,7 +42,7 @@ from starling.cluster.session.acl.users import Users
 from starling.cluster.session.keyspace_events import KeyspaceEvents
 from starling.cluster.session.monitors import Monitors
 from starling.cluster.session.pubsub import PubSub
-from starling.cluster.session.session import Kind, Session
+from starling.cluster.session.session import NO_KEYS, Kind, Session
 from starling.cluster.session.tracking import TrackingTable
 from starling.cluster.session.waiters import Waiter, Waiters
 from starling.cluster.session.watches import Watches
@@ -57,7 +57,7 @@ from starling.protocol.gossip.health import IndexState, NodeHealth
 from starling.protocol.keyslot import key_slot
 from starling.protocol.rdb.records import PLAIN_BYTES
 from starling.protocol.resp.types import ErrorReply, Reply
-from starling.protocol.spread import NONE_SPREAD, Spread
+from starling.protocol.spread import HOME_SLOT, NONE_SPREAD, Spread
 
 if TYPE_CHECKING:
     from starling.cluster.server.context import Context
@@ -282,7 +282,7 @@ class Server:
         self.dirty = 0
         self.aof_buffer = AofBuffer(clock, has_timestamps=options.aof_timestamp_enabled)
         self.stored = StoredWrites(options, self.aof_buffer, replication)
-        self.slot_state = ReplicatedSlotState(core, replication, self.aof_buffer)
+        self.slot_state = ReplicatedSlotState(core, replication, self.aof_buffer, self.set_spread)
         self.slot_stats = SlotStats()
         self.command_entries: dict[object, dict[object, Reply]] = {}
         self.slot_maps: dict[object, tuple[object, Reply]] = {}
@@ -373,6 +373,15 @@ class Server:
     def is_spread(self, database: int) -> bool:
         """Returns whether the keys of an existing database belong to the owners of their hash slots."""
         return self.is_sharded and self._spread_flags[database] != 0
+
+    def spread_databases(self) -> list[Keyspace]:
+        """Returns the databases whose keys move with their slots. Only they may be swept by slot."""
+        return [each for each in self.databases if self.is_spread(each.index)]
+
+    def counted_slot(self, session: Session) -> int:
+        """Returns the slot whose statistics a client's request counts toward."""
+        is_home = self.is_sharded and session.slot != NO_KEYS and not self.is_spread(session.database)
+        return HOME_SLOT if is_home else session.slot
 
     @property
     def accepts_unknown_rdb(self) -> bool:
@@ -537,7 +546,11 @@ class Server:
 
     def filled_slots(self) -> tuple[int, ...]:
         """Returns the numbers of the slots that have keys in any database."""
-        return tuple(sorted({slot for each in filter(len, self.databases) for slot in each.filled_slots()}))
+        slots: set[int] = set()
+        for each in filter(len, self.databases):
+            is_home = self.is_sharded and not self.is_spread(each.index)
+            slots.update((HOME_SLOT,) if is_home else each.filled_slots())
+        return tuple(sorted(slots))
 
     def drop_all_keys(self) -> None:
         """Empties all databases because this node has left its shard, and notifies the clients that watch,

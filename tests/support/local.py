@@ -22,6 +22,7 @@ from starling.protocol.keyslot import SLOTS
 from starling.protocol.resp.reader import RequestReader
 from starling.protocol.resp.types import LATER, NO_REPLY, Reply
 from starling.protocol.resp.writer import encode
+from starling.protocol.spread import NONE_SPREAD
 from tests.support.durability import options_like_redis
 from tests.support.oracle import to_argv
 from tests.support.shadow import Shadow, ShadowedReplication
@@ -191,6 +192,9 @@ class Local:
             cast(Host, self.host),
             now_ms,
         )
+        if unsharded:
+            self.server.core.management.assume_spread(NONE_SPREAD)
+            self.server.set_spread(NONE_SPREAD)
         self.engine = Engine(self.server)
         self.shadow = Shadow(self.server)
         self.session = self.connect(protocol)

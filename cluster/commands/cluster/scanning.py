@@ -31,6 +31,7 @@ from starling.cluster.store.values.types import type_named
 from starling.protocol.keyslot import SLOTS, key_slot
 from starling.protocol.pattern_slot import slot_of_pattern
 from starling.protocol.resp.types import Reply
+from starling.protocol.spread import HOME_SLOT
 
 START: Final = b"0"
 END: Final = b"0"
@@ -73,16 +74,18 @@ def clusterscan(ctx: Context, cursor: bytes, *args: bytes) -> Reply:
     slot, fingerprint, position = _parse_cursor(cursor)
     if only_slot is not None and slot != only_slot:
         raise CommandError("ERR Cursor slot mismatch")
-    is_on_target = fingerprint.startswith(_ON_TARGET) and (slot in core.migrating or slot in core.importing)
-    _require_served(ctx, core, slot, is_on_target=is_on_target)
+    is_spread = ctx.server.is_spread(ctx.db.index)
+    is_open = is_spread and (slot in core.migrating or slot in core.importing)
+    is_on_target = is_open and fingerprint.startswith(_ON_TARGET)
+    _require_served(ctx, core, slot if is_spread else HOME_SLOT, is_on_target=is_on_target)
     if pattern_slot is not None and slot != pattern_slot:
         return [_cursor(pattern_slot) if slot < pattern_slot else END, []]
     single_slot = only_slot is not None or pattern_slot is not None
-    end = slot + 1 if single_slot or is_on_target else _end_of_range(core, slot)
+    end = slot + 1 if single_slot or is_on_target else _end_of_range(core, slot) if is_spread else SLOTS
     is_own = fingerprint == _fingerprint(ctx, slot, is_on_target=is_on_target)
     next_cursor, found = ctx.db.scan((position if is_own else 0) << SLOT_BITS | slot, options.count, end)
     position, next_slot = next_cursor >> SLOT_BITS, next_cursor & (SLOTS - 1)
-    if slot in core.migrating and not (position or is_on_target):
+    if is_open and slot in core.migrating and not (position or is_on_target):
         following = b"%b-{%b}-0" % (_ON_TARGET, slot_tags()[slot])
     elif next_cursor == 0 or (single_slot and next_slot != slot):
         following = END

@@ -3,17 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 
 from starling.cluster.commands.arguments import integer, integer_between
 from starling.cluster.commands.cluster.members import core_of
 from starling.cluster.commands.cluster.slots import slot_number
 from starling.cluster.server.context import Context
+from starling.cluster.server.migration.slot_keys import used_databases
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import SYNTAX, CommandError
 from starling.cluster.store.footprint import slot_bytes
-from starling.cluster.store.keyspace import Keyspace
 from starling.protocol.keyslot import SLOTS
 from starling.protocol.resp.types import Reply
+from starling.protocol.spread import HOME_SLOT
 
 MEASURED_KEYS_MAX = 200_000
 """One command measures the memory of about this many keys. If its slots have more, each gets an equal share,
@@ -75,21 +77,31 @@ def _reply(ctx: Context, slots: list[int], metrics: dict[bytes, _Metric]) -> Rep
 
 def _metrics(ctx: Context, slots: list[int], *, with_memory: bool = False) -> dict[bytes, _Metric]:
     """Returns a function from slot to value for each enabled metric, in the order of the reply."""
-    databases, counters = [*filter(Keyspace.may_have_keys, ctx.server.databases)], ctx.server.slot_stats
+    server, counters = ctx.server, ctx.server.slot_stats
+    databases = used_databases(server.spread_databases() if server.is_sharded else server.databases)
+    whole = [each for each in used_databases(server.databases) if each not in databases]
 
     def total_count(slot: int) -> int:
-        return sum([each.slot_count(slot) for each in databases])
+        at_home = sum(map(len, whole)) if slot == HOME_SLOT else 0
+        return at_home + sum([each.slot_count(slot) for each in databases])
 
-    key_count = databases[0].slot_count if len(databases) == 1 else total_count
+    def memory_bytes(slot: int, keys_max: int) -> int:
+        total = sum([slot_bytes(each.slots[slot], keys_max) for each in databases])
+        for each in whole if slot == HOME_SLOT else ():
+            filled = each.filled_slots()
+            total += sum(
+                [slot_bytes(each.slots[at], max(1, MEASURED_KEYS_MAX // len(filled))) for at in filled]
+            )
+        return total
+
+    key_count = databases[0].slot_count if len(databases) == 1 and not whole else total_count
     enabled = ctx.server.options.slot_metrics()
     metrics: dict[bytes, _Metric] = {b"key-count": key_count}
     if with_memory or "mem" in enabled:
         keys_max = MEASURED_KEYS_MAX
         if sum(map(key_count, slots)) > MEASURED_KEYS_MAX:
-            keys_max = max(1, keys_max // (len(slots) * len(databases)))
-        metrics[b"memory-bytes"] = lambda slot: sum(
-            [slot_bytes(db.slots[slot], keys_max) for db in databases]
-        )
+            keys_max = max(1, keys_max // (len(slots) * max(1, len(databases))))
+        metrics[b"memory-bytes"] = partial(memory_bytes, keys_max=keys_max)
     if "cpu" in enabled:
         metrics[b"cpu-usec"] = lambda slot: counters.cpu_ns[slot] // 1000
     if "net" in enabled:

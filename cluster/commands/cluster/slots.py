@@ -19,6 +19,7 @@ from starling.cluster.core.admin_commands import (
     SetSlotStable,
 )
 from starling.cluster.core.core import Core
+from starling.cluster.core.migration.atomic.admission import NOTHING_SPREAD
 from starling.cluster.server.context import Context
 from starling.cluster.server.migration.slot_keys import used_databases
 from starling.cluster.spec.command import command
@@ -28,12 +29,9 @@ from starling.cluster.store.values.string import INT64_MAX
 from starling.protocol.gossip import slotset
 from starling.protocol.keyslot import SLOTS, key_slot
 from starling.protocol.resp.types import OK, Reply
+from starling.protocol.spread import HOME_SLOT
 
 SETSLOT_MISUSE = "ERR Invalid CLUSTER SETSLOT action or number of arguments. Try CLUSTER HELP"
-UNSHARDED = (
-    "ERR Slots cannot be moved in an unsharded cluster: its one shard must keep them all, "
-    "because requests may span slots"
-)
 PER_SLOT = "O(N) where N is the total number of hash slot arguments"
 PER_RANGE = "O(N) where N is the total number of the slots between the start slot and end slot arguments."
 DELETED_PER_COMMAND = 1000
@@ -41,10 +39,10 @@ RANGES = "start-slot_end-slot={start-slot:integer end-slot:integer}+"
 
 
 def sharded_core_of(ctx: Context) -> Core:
-    """Like core_of(), but also raises CommandError in an unsharded cluster, whose slots stay together."""
+    """Like core_of(), but also raises CommandError while no database is spread, and slots stay together."""
     core = core_of(ctx)
     if not ctx.server.is_sharded:
-        raise CommandError(UNSHARDED)
+        raise CommandError(NOTHING_SPREAD)
     return core
 
 
@@ -131,7 +129,7 @@ def cluster_flushslot(ctx: Context, slot_text: bytes, *mode: bytes) -> Reply:
     core_of(ctx)
     slot = slot_number(slot_text)
     check_flush_mode(mode, SYNTAX)
-    for database in ctx.server.databases if ctx.server.is_sharded else [ctx.db]:
+    for database in ctx.server.spread_databases() if ctx.server.is_sharded else [ctx.db]:
         keys = database.slot_keys(slot, _visible_count(database, slot))
         deleted = [key for key in keys if database.delete(key)]
         for key in deleted:
@@ -196,7 +194,7 @@ def _setslot_command(
     if name == b"importing":
         return SetSlotImporting(slots, node_id)
     if name == b"node":
-        with_keys = tuple(slot for slot in slots if _keys_left(ctx, slot, ctx.server.databases))
+        with_keys = tuple(slot for slot in slots if _keys_left(ctx, slot, ctx.server.spread_databases()))
         return SetSlotNode(slots, node_id, with_keys)
     raise CommandError(SETSLOT_MISUSE)
 
@@ -230,11 +228,16 @@ def _listed_database(ctx: Context, slot: int) -> Keyspace:
     database 0 then shows the keys of the next database that has any, and MIGRATE moves those too. A source
     that has become a replica meanwhile does the same, or the tool would take its slot for empty.
     """
-    core, databases = core_of(ctx), ctx.server.databases
+    core, databases = core_of(ctx), ctx.server.spread_databases()
     is_open = slot in core.migrating or slot in core.importing or slot in ctx.server.slot_state.marks
-    if ctx.db.index or not is_open or _visible_count(ctx.db, slot) or not _keys_left(ctx, slot, databases):
+    if ctx.db.index or not is_open or not _keys_left(ctx, slot, databases):
         return ctx.db
     return next(each for each in databases if _keys_left(ctx, slot, [each]))
+
+
+def _is_in_home_slot(ctx: Context, database: Keyspace) -> bool:
+    """On one shard, tools sample keys by their hash slots. With more, they must not take them for strays."""
+    return ctx.server.is_sharded and not ctx.server.is_spread(database.index)
 
 
 @command(
@@ -258,7 +261,10 @@ def cluster_countkeysinslot(ctx: Context, slot_text: bytes) -> Reply:
     slot = integer(slot_text)
     if not 0 <= slot < SLOTS:
         raise CommandError("ERR Invalid slot")
-    return _keys_left(ctx, slot, [_listed_database(ctx, slot)])
+    database = _listed_database(ctx, slot)
+    if _is_in_home_slot(ctx, database):
+        return len(database) if slot == HOME_SLOT else 0
+    return _keys_left(ctx, slot, [database])
 
 
 @command(
@@ -277,6 +283,8 @@ def cluster_getkeysinslot(ctx: Context, slot_text: bytes, count_text: bytes) -> 
     if not 0 <= slot < SLOTS or count < 0:
         raise CommandError("ERR Invalid slot or number of keys")
     database = _listed_database(ctx, slot)
+    if _is_in_home_slot(ctx, database):
+        return list(islice(database.keys(), count if slot == HOME_SLOT else 0))
     deleted = list(islice(_deleted_in_doubt(ctx, slot, [database]), count))
     stored = min(count - len(deleted), _visible_count(database, slot))
     return [*deleted, *database.slot_keys(slot, stored)]

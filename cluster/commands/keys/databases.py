@@ -92,12 +92,16 @@ def _flushed(ctx: Context) -> None:
 )
 def swapdb(ctx: Context, index1: bytes, index2: bytes) -> Reply:
     """Exchanges the keys of two databases."""
-    if ctx.server.is_sharded:  # The shards could not swap at the same moment.
+    # The shards could not swap at the same moment. A stream or file may be from before the cluster grew.
+    may_refuse = ctx.session.kind is not Kind.PRIMARY
+    if may_refuse and not ctx.server.spread.has_whole:
         raise CommandError("ERR SWAPDB is not allowed in cluster mode")
     use_other_database(ctx, "SWAPDB")
     first = database_index(index1, "ERR invalid first DB index")
     second = database_index(index2, "ERR invalid second DB index")
     one, other = database(ctx, first), database(ctx, second)
+    if may_refuse and (ctx.server.is_spread(first) or ctx.server.is_spread(second)):
+        raise CommandError("ERR SWAPDB is not allowed for a database that is spread over the shards")
     ctx.server.shard_log.add(SWAPDB, "swapdb", ctx.client, [])
     one.swap(other)
     for each in (one, other):

@@ -5,7 +5,7 @@ from __future__ import annotations
 from starling.cluster.commands.overwrites import notify_overwrite, overwritten_type
 from starling.cluster.commands.tokens import is_option
 from starling.cluster.server.context import Context
-from starling.cluster.server.selection import database, database_index, use_other_database
+from starling.cluster.server.selection import check_same_kind, database, database_index, use_other_database
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import NO_SUCH_KEY, SYNTAX, CommandError
 from starling.cluster.store.key_entry import INITIAL_FREQUENCY, KeyEntry, expiry_of, string_size, value_in
@@ -247,6 +247,7 @@ def _copy_options(ctx: Context, args: tuple[bytes, ...]) -> tuple[Keyspace, bool
             if 0 < number < max(ctx.server.options.databases, len(ctx.server.databases)):
                 use_other_database(ctx, "Copying to another database")
             target = database(ctx, number)
+            check_same_kind(ctx, number, "COPY")
         else:
             raise CommandError(SYNTAX)
     return target, replace
@@ -270,6 +271,7 @@ def move(ctx: Context, key: bytes, index: bytes) -> Reply:
 def _move(ctx: Context, key: bytes, index: bytes) -> int:
     use_other_database(ctx, "MOVE")
     target = database(ctx, database_index(index))
+    check_same_kind(ctx, target.index, "MOVE")
     if target is ctx.db:
         raise CommandError(SAME_OBJECT)
     entry = ctx.db.lookup_for_write(key)

@@ -74,12 +74,13 @@ def migrate(
     names = [key] if options.keys is None else options.keys
     target_host, target_port = _target(ctx, (host.decode("utf-8", "surrogateescape"), _port(port)))
     source, core, slot = ctx.db, ctx.server.core, key_slot(names[0] if names else key)
-    present = _present(ctx, source, names, options)
     is_in_database_0 = not (source.index or target_database or options.copy)
-    if not present and is_in_database_0 and core and is_partner(core, slot, target_host, target_port):
+    is_reshard = is_in_database_0 and core is not None and is_partner(core, slot, target_host, target_port)
+    present = () if is_reshard and not ctx.server.is_spread(0) else _present(ctx, source, names, options)
+    if is_reshard and not present:
         # These names may come from another database: see _listed_database() in cluster/slots.py. The caller
         # cannot have compared the two copies of such a key, so its REPLACE does not count.
-        for source in ctx.server.databases[1:]:
+        for source in ctx.server.spread_databases():
             if present := _present(ctx, source, names, options):
                 target_database, options.replace = source.index, False
                 break

@@ -124,7 +124,7 @@ def _check_pattern_allowed(ctx: Context, option: str, pattern: bytes) -> None:
     if pattern != b"#" and ctx.session.kind is not Kind.PRIMARY:
         slot = key_slot(ctx.argv[1])
         if slot_of_pattern(pattern) != slot:
-            if ctx.server.is_sharded:
+            if ctx.server.is_spread(ctx.db.index):
                 raise CommandError(
                     f"ERR {option} option of SORT denied in Cluster mode when keys formed by the pattern may"
                     " be in different slots."
@@ -133,8 +133,10 @@ def _check_pattern_allowed(ctx: Context, option: str, pattern: bytes) -> None:
             ctx.server.shard_log.add(
                 SORT_PATTERN, ctx.session.last_command, ctx.client, [ctx.argv[1], pattern]
             )
-        if core is not None and (
-            slot in core.migrating or slot in core.importing or slot in core.slot_map.replicated_marks
+        if (
+            core is not None
+            and ctx.server.is_spread(ctx.db.index)
+            and (slot in core.migrating or slot in core.importing or slot in core.slot_map.replicated_marks)
         ):
             # A key that is on the other node would count as missing, and the result would be wrong.
             raise CommandError(TRY_AGAIN)

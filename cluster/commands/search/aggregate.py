@@ -34,7 +34,7 @@ def ft_aggregate(ctx: Context, name: bytes, query: bytes, *args: bytes) -> Reply
     missing = b"%b: no such index" % name[:QUOTED_BYTES_MAX]
     aggregation = Aggregation(ctx, [b"FT.AGGREGATE", name, query, *with_settings(ctx, args)])
     answer = partial(_answer, ctx, ctx.encodes_replies, aggregation)
-    if not ctx.server.is_sharded:
+    if not ctx.server.is_spread(0):
         reader = IndexReader(ctx, find_index(ctx, name, missing))
         return run_steps(ctx, answer(reader), aggregation.request.options.timeout_ms, reader.hold)
     if share := share_of(ctx):

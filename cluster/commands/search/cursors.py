@@ -52,7 +52,7 @@ def ft_cursor_read(ctx: Context, _name: bytes, text: bytes, *args: bytes) -> Rep
     aggregation = Aggregation(ctx, cursor.argv)
     aggregation.request.cursor_count = cursor.count
     work = partial(_read_on, ctx, id_, cursor, ctx.encodes_replies, aggregation)
-    if ctx.server.is_sharded:
+    if ctx.server.is_spread(0):
         refuse_nested(ctx)
         return fan_out(ctx, work, cursor.timeout_ms, cursor.argv)
     if ctx.server.replication.data.state in DISCARDED:

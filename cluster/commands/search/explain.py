@@ -65,7 +65,7 @@ def _explain(
         check_access(ctx, schema := shards.schema())
         return (yield from answer(schema))
 
-    if not ctx.server.is_sharded:
+    if not ctx.server.is_spread(0):
         return run_steps(ctx, answer(find_index(ctx, name, missing).schema))
     share = share_of(ctx)
     return fan_out(ctx, ask_shards) if share is None else share.reply()

@@ -39,7 +39,7 @@ def ft_hybrid(ctx: Context, name: bytes, *args: bytes) -> Reply:
     missing, hybrid = b"%b: no such index" % name[:QUOTED_BYTES_MAX], request.parse_hybrid(argv[2:])
     answer = partial(_answer, ctx, argv, ctx.encodes_replies, hybrid)
     timeout_ms = hybrid.request.options.timeout_ms
-    if not ctx.server.is_sharded:
+    if not ctx.server.is_spread(0):
         reader = IndexReader(ctx, find_index(ctx, name, missing))
         return run_steps(ctx, answer(reader), timeout_ms, reader.hold)
     if share := share_of(ctx):

@@ -42,7 +42,7 @@ def _changing(
     def declare(handler: Handler) -> Handler:
         @wraps(handler)
         def on_any_node(ctx: Context, *args: bytes) -> Reply:
-            if not ctx.server.is_sharded:
+            if not ctx.server.is_spread(0):
                 return handler(ctx, *args)
             deletes_documents = bool(deletes and deletes(ctx))
             if deletes_documents and ctx.db.index:

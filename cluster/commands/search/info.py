@@ -44,7 +44,7 @@ _DEFAULT_TRAINING_THRESHOLD = 10240
 @search_command("FT._LIST", "", flags="READONLY", complexity="O(N) for N indexes")
 def list_indexes(ctx: Context) -> Reply:
     """Returns the names of the indexes."""
-    if ctx.server.is_sharded:
+    if ctx.server.is_spread(0):
         share = share_of(ctx)
         return fan_out(ctx, partial(_list_of_shards, ctx)) if share is None else share.reply()
     indexes = ctx.server.search.indexes
@@ -61,7 +61,7 @@ def _list_of_shards(ctx: Context, shards: FanOut) -> Calls[Reply]:
 @search_command("FT.INFO", "index", flags="READONLY", complexity="O(K) for K fields")
 def info(ctx: Context, name: bytes) -> Reply:
     """Returns the definition, size and errors of an index."""
-    if not ctx.server.is_sharded:
+    if not ctx.server.is_spread(0):
         return run_steps(ctx, _info(ctx, find_index(ctx, name, _UNKNOWN)))
     if share := share_of(ctx):
         return run_steps(ctx, _info_of_share(ctx, name, share))

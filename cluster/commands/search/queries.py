@@ -48,7 +48,7 @@ def ft_search(ctx: Context, name: bytes, query: bytes, *args: bytes) -> Reply:
 
 def _search(ctx: Context, name: bytes, query: bytes, args: tuple[bytes, ...]) -> Reply:
     missing, args = name + b": no such index", with_settings(ctx, args)
-    if ctx.server.is_sharded:
+    if ctx.server.is_spread(0):
         if share := share_of(ctx):
             return share.query(missing, partial(_prepare_part, ctx, share.question.task))
         argv = [*ctx.argv[:3], *args]
@@ -70,7 +70,7 @@ def ft_tagvals(ctx: Context, name: bytes, field: bytes) -> Reply:
 
 def _tag_values(ctx: Context, name: bytes, field: bytes) -> Reply:
     missing = b"Unknown Index name"
-    if ctx.server.is_sharded:
+    if ctx.server.is_spread(0):
         if share := share_of(ctx):
             return share.query(missing, lambda _: Prepared(partial(_results().tag_values, field)))
         return fan_out(ctx, _gather_tags)

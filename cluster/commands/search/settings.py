@@ -39,7 +39,7 @@ def with_settings(ctx: Context, args: tuple[bytes, ...]) -> tuple[bytes, ...]:
     Shards get the result and add nothing, so one query has the same settings everywhere.
     """
     server, options = ctx.server, ctx.server.options
-    if server.is_sharded and ctx.session.origin.stream is not None:
+    if server.is_spread(0) and ctx.session.origin.stream is not None:
         return args
     if args and args[0] == LIMITS:
         raise CommandError(b"Unknown argument `%b` at position 1 for <main>" % LIMITS)

@@ -168,7 +168,7 @@ def _entry(ctx: Context, build: Callable[[CommandSpec], Reply], spec: CommandSpe
 def _describer(ctx: Context) -> Callable[[CommandSpec], Reply]:
     if ctx.server.core is None:
         return describe
-    return _describe_sharded if ctx.server.is_sharded else _describe_unsharded
+    return _describe_sharded if ctx.server.is_spread(0) else _describe_unsharded
 
 
 def _describe_sharded(spec: CommandSpec) -> Reply:

@@ -519,7 +519,7 @@ class ClientConnection(WaitingConnection):
             return
         size = self._replies.add(reply, self.session.protocol, need)
         if self._clients.server.slot_stats.is_enabled:
-            self._clients.server.slot_stats.add(self.session.slot, 0, 0, size)
+            self._clients.server.slot_stats.add(self._clients.server.counted_slot(self.session), 0, 0, size)
         total = (
             size if self._replies.pending else self._replies.ready.size_bytes() - self.account.delayed_bytes
         )

@@ -25,7 +25,7 @@ class ShardingCounts:
         statistics, replication = self._server.statistics, self._server.replication
         side = self._server.primary_side
         may_send = replication.primary is None and side.replicas and not replication.offset_frozen
-        if not (self._server.options.cluster_unsharded and may_send) or now_ms < self._next_ms:
+        if not (self._server.core and self._server.spread.has_whole and may_send) or now_ms < self._next_ms:
             return
         counts = self._server.shard_log.cross_slot_requests, statistics.other_database_requests
         syncs = side.full_syncs + side.partial_syncs

@@ -4,12 +4,23 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
+from starling.cluster.server.server import Server
 from starling.cluster.store.keyspace import Keyspace
 
 
 def used_databases(databases: Sequence[Keyspace]) -> list[Keyspace]:
     """Returns the databases that may have keys now, hidden or not."""
     return list(filter(Keyspace.may_have_keys, databases))
+
+
+def trimmed_databases(server: Server) -> list[Keyspace]:
+    """Returns the databases in use in which a migration deletes the keys of its slots.
+
+    A shard without slots is nobody's home. It may still have to trim when the databases are whole again.
+    """
+    core = server.core
+    is_retired = core is not None and not (core.me.owned or core.me.is_replica)
+    return used_databases(server.databases if is_retired else server.spread_databases())
 
 
 def slot_counter(databases: Sequence[Keyspace]) -> Callable[[int], int]:

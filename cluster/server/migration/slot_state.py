@@ -7,7 +7,8 @@ replication stream, so a replica that has seen a key move away also knows where 
 *Migration records* describe the atomic slot migrations of the shard (core/migration/atomic). They say which
 keys are an incomplete or outdated copy, so they must always match the data.
 
-The same records carry the stage of `starling import` (server/import_stage.py).
+The same records carry the stage of `starling import` (server/import_stage.py), and the spread databases.
+A replica thus knows those before any slot moves, even if it has missed the coordinator's polls.
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ from starling.cluster.core.core import Core
 from starling.cluster.core.data import migration_records
 from starling.cluster.core.data.migration_records import RECORDED, Phase
 from starling.cluster.core.data.slot_marks import MarkKind, SlotMark
-from starling.cluster.core.server_reports import MarksChanged
+from starling.cluster.core.server_reports import MarksChanged, SpreadLearned
 from starling.cluster.core.state.replicated_slots import ReplicatedSlots
 from starling.cluster.replication.replication import Replication
 from starling.cluster.server.aof_buffer import AofBuffer
@@ -32,6 +33,7 @@ from starling.protocol.gossip import slotset
 from starling.protocol.gossip.messages import ClaimFact
 from starling.protocol.resp.primitives import encode_command
 from starling.protocol.slot_records import SlotRecord
+from starling.protocol.spread import DatedSpread, Spread
 
 _KINDS = {kind.value: kind for kind in MarkKind}
 
@@ -43,7 +45,14 @@ class ReplicatedSlotState:
     get replies (`cluster-write-acks`).
     """
 
-    def __init__(self, core: Core | None, replication: Replication, aof_buffer: AofBuffer) -> None:
+    def __init__(
+        self,
+        core: Core | None,
+        replication: Replication,
+        aof_buffer: AofBuffer,
+        set_spread: Callable[[Spread], None],
+    ) -> None:
+        self._set_spread = set_spread
         self._core = core
         self._replication = replication
         self._aof_buffer = aof_buffer
@@ -100,7 +109,7 @@ class ReplicatedSlotState:
         claim = self._core.me.claim_fact() if changed else None
         owners = self._claims_on(slotset.from_slots(changed))
         changed |= {slot: mark for slot, mark in marks.items() if self.marks.get(slot) != mark}
-        self._write(SlotRecord(marks=changed, claim=claim, owners=owners))
+        self._write(self._with_spread(SlotRecord(marks=changed, claim=claim, owners=owners)))
         return True
 
     def publish_migrations(self) -> bool:
@@ -117,8 +126,27 @@ class ReplicatedSlotState:
         changed = (record for key, record in records.items() if self.migrations.get(key) != record)
         lost = migration_records.slots_of(changed, frozenset((Phase.RELEASED, Phase.TRIMMING)))
         text = migration_records.to_text(records.values())
-        self._write(SlotRecord(claim=core.me.claim_fact(), migrations=text, owners=self._claims_on(lost)))
+        record = SlotRecord(claim=core.me.claim_fact(), migrations=text, owners=self._claims_on(lost))
+        self._write(self._with_spread(record))
         return True
+
+    def publish_spread(self) -> None:
+        self._write(self._with_spread(SlotRecord()))
+
+    def _with_spread(self, record: SlotRecord) -> SlotRecord:
+        if self._core is None or not self._core.management.dated_spread.term:
+            return record
+        management = self._core.management
+        return replace(record, spread=management.dated_spread, cluster_id=management.cluster_id)
+
+    def learn_spread(self, dated: DatedSpread) -> None:
+        """Takes a value that came with the data. It must apply before the next command does."""
+        core = self._core
+        assert core is not None
+        if dated.version > core.management.dated_spread.version:
+            core.execute(core.now_ms, SpreadLearned(dated))
+            self._set_spread(core.management.spread)
+            self.on_migrations_changed()
 
     def _claims_on(self, slots: int) -> tuple[ClaimFact, ...]:
         """Returns the claims of the other nodes that own some of these slots."""
@@ -197,19 +225,24 @@ class ReplicatedSlotState:
         return b"" if record is None else encode_command(slot_records.to_command(record))
 
     def _snapshot(self) -> SlotRecord | None:
-        if not (self.marks or self.in_doubt.by_slot or self.migrations or self.import_stage.name):
-            return None
         doubt = {slot: list(keys) for slot, keys in self.in_doubt.by_slot.items()}
         migrations = migration_records.to_text(self.migrations.values()) or None
-        return SlotRecord(
-            marks=dict(self.marks),
-            doubt=doubt,
-            restore_tokens=self.tokens.newest,
-            migrations=migrations,
-            import_stage=self.import_stage.name or None,
-        )
+        record = self._with_spread(SlotRecord())
+        if self.marks or doubt or migrations or self.import_stage.name:
+            record = replace(
+                record,
+                marks=dict(self.marks),
+                doubt=doubt,
+                restore_tokens=self.tokens.newest,
+                migrations=migrations,
+                import_stage=self.import_stage.name or None,
+            )
+        return None if record == SlotRecord() else record
 
     def _change(self, record: SlotRecord) -> None:
+        # A file may come from another cluster.
+        if record.spread and self._core and record.cluster_id == self._core.management.cluster_id:
+            self.learn_spread(record.spread)
         if record.migrations is not None:
             migrations = migration_records.from_text(record.migrations)
             self._replicated.set_migrations(migrations)

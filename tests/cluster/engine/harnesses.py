@@ -7,6 +7,7 @@ from typing import cast
 from starling.cluster.core.core import Core
 from starling.cluster.core.data.count import Count
 from starling.cluster.core.state.replicated_slots import ReplicatedSlots
+from starling.protocol.spread import ALL_SPREAD
 from tests.support.engine_harness import EngineHarness
 
 
@@ -16,7 +17,8 @@ class FakeCore:
     """
 
     def __init__(self) -> None:
-        self.slot_map = self.local_copy = self.settings = self
+        self.slot_map = self.local_copy = self.settings = self.management = self
+        self.spread = ALL_SPREAD
         self.write_acks = 0
         self.serving = bytearray(b"\0" * 100 + b"\1" * 16284)
         self.reading = bytearray(16384)

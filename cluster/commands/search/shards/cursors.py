@@ -22,7 +22,7 @@ _LOST: Final = ErrorReply(
 def forward_cursor(ctx: Context, text: bytes, missing: str) -> Reply:
     """Returns None if this node is to answer."""
     server, id_ = ctx.server, parse_integer(text)
-    if server.core is None or not server.is_sharded or id_ is None or id_ in server.queries.cursors.open:
+    if server.core is None or not server.is_spread(0) or id_ is None or id_ in server.queries.cursors.open:
         return None
     if ctx.session.origin.stream is not None or server.runner.is_nested():
         return None

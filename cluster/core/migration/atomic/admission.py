@@ -14,6 +14,7 @@ from starling.cluster.core.admin_commands import (
     SetSlotMigrating,
     SetSlotNode,
 )
+from starling.cluster.core.data.migration_commands import StartExport
 from starling.cluster.core.data.migration_records import (
     ENDED,
     HANDED_OVER,
@@ -26,6 +27,13 @@ from starling.cluster.core.data.migration_records import (
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import parts
 from starling.protocol.gossip import slotset
+from starling.protocol.gossip.autopilot_state import Record
+from starling.protocol.spread import HOME_SLOT
+
+NOTHING_SPREAD = (
+    "ERR Slots cannot be moved while no database is spread, because requests may span slots. Use `starling "
+    "scale` with --shards and --spread"
+)
 
 
 def check_migration(
@@ -60,6 +68,36 @@ def check_migration(
         raise CommandRefused("TRYAGAIN This node has restarted and is comparing its data with its replicas")
     if not voters.can_reach_majority():
         raise CommandRefused("TRYAGAIN A majority of the primaries is not reachable")
+
+
+def check_home_slot(management: parts.Management, slot_map: parts.SlotMap, slots: int) -> None:
+    """Raises CommandRefused if whole databases would lose their slot. A lost shard's may be reassigned."""
+    home = slot_map.owners[HOME_SLOT]
+    if management.spread.has_whole and slotset.contains(slots, HOME_SLOT) and home and not home.failed:
+        raise CommandRefused(f"ERR Slot {HOME_SLOT} cannot move, because the whole databases belong to it")
+
+
+def check_spread(
+    members: parts.Members,
+    slot_map: parts.SlotMap,
+    management: parts.Management,
+    agreed: Record,
+    command: StartExport | SetSlotMigrating | SetSlotImporting | SetSlotNode,
+) -> None:
+    """Raises CommandRefused if the whole and spread databases forbid a command that moves slots.
+
+    They can change while one shard has all slots. Only the coordinator, whose record is `agreed`, knows
+    that no change is under way, and it proposes none once a slot is open.
+    """
+    slots = command.slots if isinstance(command, StartExport) else slotset.from_slots(command.slots)
+    if isinstance(command, SetSlotNode) and (owner := members.peers.get(command.node_id)) is not None:
+        slots = slotset.without(slots, owner.owned)
+    if slots and not management.spread:
+        raise CommandRefused(NOTHING_SPREAD)
+    check_home_slot(management, slot_map, slots)
+    is_alone = members.me.owned == slotset.ALL_SLOTS and management.config.shape.shards
+    if slots and is_alone and not (agreed.term and agreed.spread == management.saved.record.spread):
+        raise CommandRefused("TRYAGAIN The coordinator has yet to confirm which databases are spread")
 
 
 def _primary(members: parts.Members, node_id: str) -> Peer:

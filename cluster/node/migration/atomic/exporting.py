@@ -24,10 +24,12 @@ from starling.cluster.node.persistence.snapshots.child_progress import ChildProg
 from starling.cluster.node.persistence.snapshots.rdb import RdbPersistence
 from starling.cluster.node.runtime.errors import RESOURCE_ERRORS, error_text
 from starling.cluster.node.world import Child
+from starling.cluster.server.index_definitions import follow_spread
 from starling.cluster.server.migration.slot_keys import slot_counter, used_databases
 from starling.cluster.server.migration.tasks import MigrationTask, TaskState
 from starling.cluster.session.session import Kind
 from starling.protocol.gossip import slotset
+from starling.protocol.gossip.capabilities import GROWTH
 from starling.protocol.keyslot import key_slot
 from starling.protocol.migration_frames import Frame, FrameKind, FrameReader, select_command
 from starling.protocol.resp.primitives import encode_command
@@ -186,7 +188,8 @@ class ExportJob(Job):
     # The snapshot
 
     def _take_snapshot(self) -> None:
-        databases = used_databases(self._server.databases)
+        self._queue_spread()
+        databases = used_databases(self._server.spread_databases())
         count = slot_counter(databases)
         slots = list(filter(count, slotset.to_slots(self.task.slots)))
         self.task.total_keys = sum(map(count, slots))
@@ -248,9 +251,16 @@ class ExportJob(Job):
             if library.functions:
                 self._queue(Frame(FrameKind.LIBRARY, library.code))
 
+    def _queue_spread(self) -> None:
+        """A target that has missed the coordinator's polls would take the keys for a whole database's."""
+        dated, target = self._core.management.dated_spread, self._core.peers.get(self.task.target_id)
+        if dated.term and (dated.spread.has_whole or (target is not None and target.supports(GROWTH))):
+            self._queue(Frame(FrameKind.SPREAD, str(dated).encode()))
+
     def _queue_indexes(self) -> None:
         """Sent first, to index keys as they arrive, and last, because no other shard may be left."""
-        if encoded := self._server.search.definitions().encoded:
+        follow_spread(self._server)
+        if self._server.is_spread(0) and (encoded := self._server.search.definitions().encoded):
             self._queue(Frame(FrameKind.INDEXES, encoded))
 
     def libraries_changed(self) -> None:

@@ -26,7 +26,7 @@ from starling.cluster.node.migration.atomic.writer import ImportWriter
 from starling.cluster.node.migration.saving import ImportSaver
 from starling.cluster.node.os.cgroup import cgroup_memory
 from starling.cluster.node.persistence.aof.writer import AofWriter
-from starling.cluster.server.migration.slot_keys import used_databases
+from starling.cluster.server.migration.slot_keys import trimmed_databases
 from starling.cluster.server.migration.tasks import MigrationTask, TaskState
 from starling.protocol.gossip import slotset
 from starling.protocol.migration_frames import Frame, FrameKind, FrameReader
@@ -147,7 +147,7 @@ class ImportJob(Job):
         self._server.primary_side.migration_buffers.add(self._buffered_bytes)
         self._listener.job_started(self)
         self._hooks.after_requests()  # This hides the slots here and, through the stream, on the replicas.
-        for database, slot in product(used_databases(self._server.databases), slotset.to_slots(task.slots)):
+        for database, slot in product(trimmed_databases(self._server), slotset.to_slots(task.slots)):
             while database.slot_count(slot) and not self._is_stopped:
                 delete_keys(self._server, database, slot)
         self._answer_caller("")
@@ -224,6 +224,8 @@ class ImportJob(Job):
             case FrameKind.LIBRARY:
                 # Clients update every primary that has slots, and may have reached this one first.
                 self._writer.load_library(frame.payload, replaces=not self._core.me.owned)
+            case FrameKind.SPREAD:
+                self._writer.adopt_spread(frame.payload)
             case FrameKind.INDEXES:
                 self._writer.adopt_indexes(frame.payload)
             case FrameKind.SNAPSHOT_END:

@@ -13,6 +13,7 @@ from functools import partial
 from starling.cluster.core.admin_commands import CommandRefused
 from starling.cluster.core.core import Core
 from starling.cluster.core.data.migration_records import UNDECIDED, Phase
+from starling.cluster.core.migration.atomic.admission import check_home_slot
 from starling.cluster.core.peers import Peer
 from starling.cluster.engine.engine import Engine
 from starling.cluster.engine.write_acks import WriteAcks
@@ -82,7 +83,7 @@ class Migrations:
         self._bandwidth = Bandwidth(self._max_bandwidth, world.now_ms)
         self._visibility = Visibility(server, core)
         self._trimmer = Trimmer(world, server, core, background)
-        self._router = WriteRouter(engine)
+        self._router = WriteRouter(server, engine)
         self._jobs: dict[str, Job] = {}
         self._tasks: dict[str, MigrationTask] = {}
         """The migrations that clients see, oldest first."""
@@ -97,6 +98,7 @@ class Migrations:
     def check(self, slots: int, source_id: str, target_id: str) -> None:
         if any(task.is_running and task.slots & slots for task in self._tasks.values()):
             raise CommandRefused("ERR Some of the slots are already being migrated")
+        check_home_slot(self._core.management, self._core.slot_map, slots)
         try:
             self._core.queries.check_migration(slots, source_id, target_id)
         except CommandRefused as refusal:

@@ -11,7 +11,7 @@ from starling.cluster.core.core import Core
 from starling.cluster.core.data.migration_commands import SlotsTrimmed
 from starling.cluster.node.runtime.background import Background
 from starling.cluster.node.world import World
-from starling.cluster.server.migration.slot_keys import slot_counter, used_databases
+from starling.cluster.server.migration.slot_keys import slot_counter, trimmed_databases
 from starling.cluster.server.server import Server
 from starling.cluster.store.keyspace import Keyspace
 from starling.protocol.gossip import slotset
@@ -88,14 +88,15 @@ class Trimmer:
     def _trim(self, migration_id: str) -> Generator[None, None, bool]:
         """Returns whether the slots are empty. If not, the cron starts the job again."""
         server = self._server
-        count = slot_counter(server.databases)
+        databases = trimmed_databases(server)
+        count = slot_counter(databases)
         slots = self._slots(migration_id)
         if slots is None:
             return False
         filled = list(filter(count, slotset.to_slots(slots)))
         self._keys = sum(map(count, filled))
         step_end = KEYS_PER_STEP
-        for database, slot in product(used_databases(server.databases), filled):
+        for database, slot in product(databases, filled):
             while database.slot_count(slot):
                 self._trimmed += delete_keys(server, database, slot)
                 if self._trimmed >= step_end:

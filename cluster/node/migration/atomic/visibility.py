@@ -20,13 +20,22 @@ class Visibility:
         self._server = server
         self._core = core
         self._hidden = 0
-        # With one set for all, a database needs no update while it is unused.
-        self._hidden_slots = server.databases[0].hidden_slots
-        for database in server.databases:
-            database.hidden_slots = self._hidden_slots
+        self._share_hidden_slots()
+
+    def _share_hidden_slots(self) -> None:
+        """With one set for all spread databases, none needs an update while it is unused."""
+        self._spread, self._databases = self._server.spread, self._server.spread_databases()
+        shared: set[int] = set()
+        for database in self._server.databases:
+            database.hidden_slots = shared if database.index in self._spread else set()
 
     def update(self) -> None:
-        hidden = self._core.slot_map.hidden_slots
+        if self._server.spread != self._spread:
+            self._hide(0)
+            self._share_hidden_slots()
+        self._hide(self._core.slot_map.hidden_slots)
+
+    def _hide(self, hidden: int) -> None:
         if hidden == self._hidden:
             return
         added, removed = slotset.without(hidden, self._hidden), slotset.without(self._hidden, hidden)
@@ -34,7 +43,7 @@ class Visibility:
         for migration in self._core.slot_map.migrations.values():
             if migration.is_export and migration.slots & added:
                 self._keys_left(set(slotset.to_slots(migration.slots & added)))
-        databases = used_databases(self._server.databases) or self._server.databases[:1]
+        databases = used_databases(self._databases) or self._databases[:1]
         for database, slot in product(databases, slotset.to_slots(added)):
             database.hide_slot(slot)
             self._server.scan_cursors.slot_moved(slot)
@@ -51,9 +60,9 @@ class Visibility:
         """
         server = self._server
         for db_key in server.watches.sessions:
-            if key_slot(db_key[1]) in slots:
+            if db_key[0] in self._spread and key_slot(db_key[1]) in slots:
                 server.watches.touch(db_key)
-        tracking, count = server.tracking, slot_counter(server.databases)
+        tracking, count = server.tracking, slot_counter(self._databases)
         if not tracking.clients:
             return
         broadcast = list(filter(count, sorted(slots))) if tracking.prefix_count else []
@@ -61,7 +70,7 @@ class Visibility:
             tracking.flushed()
             return
         keys = [key for key in tracking.tracked_keys() if key_slot(key) in slots]
-        for database, slot in product(used_databases(server.databases), broadcast):
+        for database, slot in product(used_databases(self._databases), broadcast):
             keys += database.slot_keys(slot, database.slot_count(slot))
         for key in keys:
             tracking.changed(key, None)

@@ -6,6 +6,7 @@ from starling.cluster.engine.engine import Engine
 from starling.cluster.engine.propagate import Write
 from starling.cluster.node.migration.atomic.exporting import ExportJob
 from starling.cluster.node.migration.atomic.job import Job
+from starling.cluster.server.server import Server
 from starling.cluster.session.session import NO_KEYS, SEVERAL_SLOTS
 from starling.protocol.gossip import slotset
 from starling.protocol.keyslot import key_slot
@@ -14,7 +15,8 @@ from starling.protocol.keyslot import key_slot
 class WriteRouter:
     """Observes all writes while a migration is running, and costs nothing otherwise."""
 
-    def __init__(self, engine: Engine) -> None:
+    def __init__(self, server: Server, engine: Engine) -> None:
+        self._server = server
         self._engine = engine
         self._jobs: list[Job] = []
         self._by_slot: dict[int, Job] = {}
@@ -38,7 +40,9 @@ class WriteRouter:
             for database, argv in commands:
                 slot = self._engine.slot_of(argv)
                 if slot == NO_KEYS:
-                    self._without_keys(argv)
+                    self._without_keys(database, argv)
+                elif not self._server.is_spread(database):
+                    continue
                 elif slot == SEVERAL_SLOTS:
                     self._across_slots(argv)
                 elif (job := self._by_slot.get(slot)) is not None:
@@ -51,11 +55,11 @@ class WriteRouter:
         except MemoryError:
             self._abort_all("OOM The source ran out of memory for the buffered writes")
 
-    def _without_keys(self, argv: list[bytes]) -> None:
+    def _without_keys(self, database: int, argv: list[bytes]) -> None:
         spec = self._engine.lookup_propagated(argv)
         if spec is None:
             self._abort_all("A write is propagated as an unknown command")
-        elif spec.name in ("flushall", "flushdb"):
+        elif spec.name == "flushall" or (spec.name == "flushdb" and self._server.is_spread(database)):
             self._abort_all("The data was flushed")
         elif spec.name.startswith("function|"):
             for job in self._jobs:

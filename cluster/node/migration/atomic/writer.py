@@ -18,6 +18,7 @@ from starling.protocol.resp.primitives import encode_command
 from starling.protocol.resp.reader import Limits, ProtocolError, RequestReader
 from starling.protocol.resp.types import ErrorReply
 from starling.protocol.search_definitions import Definitions
+from starling.protocol.spread import parse_dated_spread
 
 _NO_LIMITS = Limits(1 << 62, 1 << 62)
 """The source has accepted these values, and a frame is complete before it is parsed."""
@@ -78,6 +79,16 @@ class ImportWriter:
     def flush_libraries(self) -> None:
         if self._server.scripting.libraries.codes():
             self.apply(encode_command([b"FUNCTION", b"FLUSH"]))
+
+    def adopt_spread(self, encoded: bytes) -> None:
+        try:
+            dated = parse_dated_spread(encoded.decode())
+        except ValueError:
+            raise CommandRefused("The source sent an invalid frame") from None
+        self._server.slot_state.learn_spread(dated)
+        if self._server.spread != dated.spread:
+            raise CommandRefused("The source and the target disagree about which databases are spread")
+        self._server.slot_state.publish_spread()
 
     def adopt_indexes(self, encoded: bytes) -> None:
         try:

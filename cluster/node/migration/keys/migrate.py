@@ -137,8 +137,8 @@ class Transfer:
         self._moved: list[bytes] = []
         self._unclear: list[bytes] = []
         self._slot = key_slot(request.keys[0])
-        core = self._host.server.core
-        self._target_id = core.migrating.get(self._slot, "") if core is not None else ""
+        core, is_spread = self._host.server.core, self._host.server.is_spread(request.source_database)
+        self._target_id = core.migrating.get(self._slot, "") if core is not None and is_spread else ""
         self._token_args: list[bytes] = []
         self._error: ErrorReply | None = None
         self._setup_failed = self._awaits_fsync = False
@@ -287,7 +287,7 @@ class Transfer:
             return b""
         version = versions.REDIS_7_0 if version is None else version
         payload = dump.dump(entry.value, compress=self._host.options.rdbcompression, version=version)
-        name = b"RESTORE-ASKING" if self._host.server.is_sharded else b"RESTORE"
+        name = b"RESTORE-ASKING" if self._host.server.is_spread(self._request.source_database) else b"RESTORE"
         in_doubt = self._host.server.slot_state.in_doubt
         is_newer = is_in_doubt and in_doubt.may_replace((self._database.index, key))
         replace = [b"REPLACE"] if self._request.replace or is_newer else []

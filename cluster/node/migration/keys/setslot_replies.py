@@ -69,7 +69,7 @@ class OpenSlots:
         if self._has_new_role:
             self._has_new_role = False
             # A MIGRATE of any of these keys may have been in flight at the failover or crash.
-            for database in self._server.databases:
+            for database in self._server.spread_databases():
                 for slot in core.migrating:
                     keys = database.slot_keys(slot, database.slot_count(slot))
                     state.in_doubt.add(slot, [(database.index, key) for key in keys])

@@ -35,7 +35,7 @@ class StrayKeys:
     """Deletes keys in slots that this node does not own. Keys that may exist nowhere else are kept instead,
     and their slot is marked as IMPORTING so that `redis-cli --cluster fix` can find them.
 
-    An unsharded cluster has no other shard to hold the keys, so none are deleted there.
+    The keys of whole databases are never deleted.
     """
 
     def __init__(
@@ -71,12 +71,13 @@ class StrayKeys:
         core = self._server.core
         if core is None or not self._server.is_sharded:
             return
-        filled = list(filter(slot_counter(self._server.databases), slots))
+        filled = list(filter(slot_counter(self._server.spread_databases()), slots))
         if not filled:
             return
         wanted = core.owners.id_of if core.settings.write_acks else core.was_taken_back
         # A tool that knows only database 0 may have ended a migration too early.
-        unmoved = set(filter(slot_counter(self._server.databases[1:]), migrating))
+        others = [each for each in self._server.spread_databases() if each.index]
+        unmoved = set(filter(slot_counter(others), migrating))
         kept = tuple(slot for slot in filled if wanted(slot) or slot in unmoved)
         core.execute(self._world.now_ms(), KeysLoaded(kept))
         self._drop_later(filled, GRACE_MS)
@@ -100,7 +101,7 @@ class StrayKeys:
             return []
         # An atomic migration trims its own slots, and may have started to import one again.
         wanted = core.me.owned | core.slot_map.migration_slots
-        filled = filter(slot_counter(self._server.databases), slots)
+        filled = filter(slot_counter(self._server.spread_databases()), slots)
         return [slot for slot in filled if not slotset.contains(wanted, slot)]
 
     def _save_lost(self) -> None:
@@ -129,7 +130,7 @@ class StrayKeys:
 
     def _delete(self, slots: list[int]) -> None:
         server = self._server
-        for slot, database in product(slots, used_databases(server.databases)):
+        for slot, database in product(slots, used_databases(server.spread_databases())):
             if not (count := database.slot_count(slot)):
                 continue
             self._log("verbose", f"Deleting {count} keys of hash slot {slot}, which this node no longer owns")
