@@ -34,8 +34,6 @@ from starling.cluster.node.shared.join_passwords import JoinPasswords, password_
 from starling.cluster.node.shared.manager import SharedManager
 from starling.cluster.node.shared.precedence import Precedence
 from starling.cluster.node.standalone.handshake import KEY_BYTES
-from starling.cluster.node.standalone.port import StandalonePort
-from starling.cluster.node.standalone.relay import RelayPort
 from starling.cluster.node.standalone.routing.port import RoutingPort
 from starling.cluster.node.world import World
 from starling.cluster.replication.replication import Replication
@@ -64,7 +62,7 @@ def load_cluster(
     """Loads nodes.conf and applies the stored shared directives, which decide among other things which data
     file is loaded. Raises StartError.
     """
-    uses_tunnels = options.cluster_unsharded or options.has_standalone_port()
+    uses_tunnels = options.wanted_shards() == 1 or options.has_standalone_port()
     settings = Settings(relay_key=world.secret(KEY_BYTES) if uses_tunnels else b"", secret=world.secret)
     update_settings(settings, options, options.bus_port())
     core = load_core(world, log, options, settings, replication.data)
@@ -116,8 +114,7 @@ class ClusterParts:
         self.driver.wait_for_data()
         self.data_proof = DataProof(world, log, server, files.aof, files.aof_rewriter, self.driver)
         # Even without the port, a primary serves the clients that other nodes relay.
-        port_class = RoutingPort if server.is_sharded else RelayPort
-        self.standalone: StandalonePort = port_class(node.clients, core)
+        self.standalone: RoutingPort = RoutingPort(node.clients, core)
         self.join_passwords = JoinPasswords(server, core, precedence, hashes)
         server.sharing = self.shared = SharedManager(
             world, log, server, core, engine, files, node.config_changes, precedence
@@ -152,7 +149,7 @@ class ClusterParts:
         self.autopilot.delete_obsolete_data()
         if server.options.appendonly and self._data_set.is_from_aof:
             self.core.execute(now_ms(), MarksLoaded())
-        if server.is_sharded:  # An unsharded node must not claim or import single slots.
+        if server.is_sharded:  # While no database is spread, a node must not claim or import single slots.
             self.core.execute(now_ms(), KeysLoaded(server.filled_slots()))
         files = self._data_set
         loaded = self.data_proof.verify(

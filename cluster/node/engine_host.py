@@ -4,7 +4,7 @@ no I/O themselves.
 
 from __future__ import annotations
 
-__lazy_modules__ = ["starling.cluster.node.cluster_parts", "starling.cluster.node.standalone.routing.port"]
+__lazy_modules__ = ["starling.cluster.node.cluster_parts"]
 
 from collections.abc import Callable, Iterator
 from typing import NamedTuple, Protocol
@@ -28,7 +28,6 @@ from starling.cluster.node.replication.failover import CoordinatedFailover
 from starling.cluster.node.replication.replicas import ReplicaLinks
 from starling.cluster.node.runtime.background import Background
 from starling.cluster.node.runtime.log import Log
-from starling.cluster.node.standalone.routing.port import RoutingPort
 from starling.cluster.node.world import World
 from starling.cluster.server.host import BusLink, Migration, SocketState, Startup, Usage
 from starling.cluster.server.memory_accounting import Allocated
@@ -227,9 +226,7 @@ class NodeEngineHost:
         return self._cluster.migrations
 
     def call_nodes(self, session: Session, calls: NodeCalls, done: Callable[[], None]) -> None:
-        port = self._cluster.standalone
-        assert isinstance(port, RoutingPort)
-        port.call_nodes(session, calls, done)
+        self._cluster.standalone.call_nodes(session, calls, done)
 
     def change_cluster_config(self, change: Change, done: Callable[[str, int], None]) -> None:
         self._cluster.autopilot.change(change, done)

@@ -14,6 +14,7 @@ from starling.cluster.core.data.shared_io import SharedEffect
 from starling.cluster.core.effects import Address, ClusterEvent, Deliver
 from starling.cluster.core.server_reports import DataDescribed, DataSetAside, ReplicationStatus
 from starling.cluster.engine.engine import Engine
+from starling.cluster.engine.routed import OTHER_SPREAD
 from starling.cluster.engine.write_acks import WriteAcks
 from starling.cluster.node.autopilot.host import AutopilotHost
 from starling.cluster.node.bus.packet_filter import is_dropped
@@ -27,8 +28,9 @@ from starling.cluster.node.replication.admission import describe_data
 from starling.cluster.node.replication.replicas import ReplicaLinks
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.shared.manager import SharedManager
-from starling.cluster.node.standalone.port import StandalonePort
+from starling.cluster.node.standalone.routing.port import RoutingPort
 from starling.cluster.node.world import World
+from starling.cluster.server.index_definitions import follow_spread
 from starling.cluster.server.server import Server
 from starling.protocol.data_state import DataState
 from starling.protocol.gossip import slotset
@@ -67,7 +69,7 @@ class Cluster(Protocol):
     open_slots: OpenSlots
     migrations: Migrations
     autopilot: AutopilotHost
-    standalone: StandalonePort
+    standalone: RoutingPort
     shared: SharedManager
 
 
@@ -190,7 +192,18 @@ class NodeCoreHost:
             self._stray_keys.promoted()
 
     def _spread_changed(self) -> None:
-        self._server.set_spread(self._core.management.spread)
+        server = self._server
+        server.set_spread(self._core.management.spread)
+        self._cluster.standalone.spread_changed()
+        self._cluster.migrations.update()
+        if self._core.autopilot.is_coordinator and not server.replication.offset_frozen:
+            server.slot_state.publish_spread()
+            follow_spread(server)
+        server.command_entries.clear()
+        for session in server.sessions.values():
+            session.queue_failed |= session.queue_selects  # Its databases may now differ in kind.
+            if (stream := session.origin.stream) is not None:
+                stream.halt = stream.halt or OTHER_SPREAD
 
     def _data_chosen(self) -> None:
         self._server.replication.note_takeover()

@@ -5,6 +5,9 @@ draws a relay key and sends it only to members, over the bus. The relay sends RE
 primary answers with a nonce, and the relay returns the nonce's HMAC under the primary's key. A recorded
 handshake is therefore useless, and no other node that has taken over the address accepts it.
 
+An entry node that routes adds its id to the proof, so that a removed member's tunnels can be closed. A relay
+goes on with its first frame, which begins with a zero byte.
+
 The key changes with the TLS settings, the secret or a member's removal. A tunnel that was opened with an
 earlier key keeps its clients, but gets no new ones.
 """
@@ -23,6 +26,9 @@ from starling.protocol.gossip.envelope import RELAY_LINK
 KEY_BYTES: Final = 32
 _NONCE_BYTES: Final = 16
 _PROOF_BYTES: Final = 32
+_ID_BYTES: Final = 40
+ENTRY_ID_BYTES: Final = _ID_BYTES + 2048
+"""The id is padded to the size that release 2.0 expects."""
 _TIMEOUT_MS: Final = 5000
 _SILENCE_MIN_MS: Final = 5000
 
@@ -48,13 +54,12 @@ def _proof(key: bytes, nonce: bytes) -> bytes:
 class TunnelEnd:
     """The handler of a tunnel's connection. `tunnel` is None until the handshake is complete."""
 
-    def __init__(self, world: World, expected_bytes: int, on_changed: Callable[[], None]) -> None:
+    def __init__(self, world: World, on_changed: Callable[[], None]) -> None:
         self.tunnel: Tunnel | None = None
         self.is_closed = False
         self.reason = ""
         self._world = world
         self._link: Link | None = None
-        self._expected_bytes = expected_bytes
         self._early = b""
         self._on_changed = on_changed
         self._timer = world.call_at(world.now_ms() + _TIMEOUT_MS, lambda: self.closed("Connection timed out"))
@@ -79,9 +84,10 @@ class TunnelEnd:
             self.tunnel.received(data)
             return
         self._early += data
-        if len(self._early) < self._expected_bytes or self.is_closed or self._link is None:
+        size = self._message_bytes(self._early)
+        if len(self._early) < size or self.is_closed or self._link is None:
             return
-        message, rest = self._early[: self._expected_bytes], self._early[self._expected_bytes :]
+        message, rest = self._early[:size], self._early[size:]
         self._early = b""
         self._timer.cancel()
         self.tunnel = self._answered(self._link, message)
@@ -100,6 +106,10 @@ class TunnelEnd:
     def _greeting(self) -> bytes:
         raise NotImplementedError
 
+    def _message_bytes(self, begun: bytes) -> int:
+        """Returns the size of the other end's handshake message, as far as its beginning shows that."""
+        raise NotImplementedError
+
     def _answered(self, link: Link, message: bytes) -> Tunnel | None:
         """Handles the other end's handshake message. Returns None to refuse it."""
         raise NotImplementedError
@@ -109,30 +119,47 @@ class RelayEnd(TunnelEnd):
     """Connects to the primary. A refusal shows as a tunnel that closes before it has accepted any stream."""
 
     def __init__(self, world: World, route: Route, stall_ms: int, on_changed: Callable[[], None]) -> None:
-        super().__init__(world, _NONCE_BYTES, on_changed)
+        super().__init__(world, on_changed)
         self.route = route
         world.connect(route.host, route.bus_port, self, stall_ms=stall_ms, by_tls=route.by_tls)
 
     def _greeting(self) -> bytes:
         return RELAY_LINK
 
+    def _message_bytes(self, begun: bytes) -> int:  # noqa: ARG002 - it is always a nonce
+        return _NONCE_BYTES
+
     def _answered(self, link: Link, message: bytes) -> Tunnel:
         link.write(_proof(self.route.key, message))
         return Tunnel(self._world, link)
 
 
-class PrimaryEnd(TunnelEnd):
-    """Takes over a bus connection that began with RELAY_LINK."""
+class AcceptedEnd(TunnelEnd):
+    """Takes over a bus connection that began with RELAY_LINK.
 
-    def __init__(self, world: World, key: bytes, accept: Accept) -> None:
-        super().__init__(world, _PROOF_BYTES, lambda: None)
-        self.key = key
-        self._accept = accept
+    `accept_for` takes `entry_id`, which is "" for a relay, and returns None to refuse the tunnel.
+    """
+
+    def __init__(self, world: World, key: bytes, accept_for: Callable[[str], Accept | None]) -> None:
+        super().__init__(world, lambda: None)
+        self.entry_id = ""
+        self._key = key
+        self._accept_for = accept_for
         self._nonce = world.secret(_NONCE_BYTES)
 
     def _greeting(self) -> bytes:
         return self._nonce
 
+    def _message_bytes(self, begun: bytes) -> int:
+        if len(begun) >= _PROOF_BYTES and not self._is_proof(begun):
+            return _PROOF_BYTES
+        is_relay = begun[_PROOF_BYTES : _PROOF_BYTES + 1] == b"\0"
+        return _PROOF_BYTES + (0 if is_relay else ENTRY_ID_BYTES)
+
+    def _is_proof(self, message: bytes) -> bool:
+        return hmac.compare_digest(message[:_PROOF_BYTES], _proof(self._key, self._nonce))
+
     def _answered(self, link: Link, message: bytes) -> Tunnel | None:
-        is_member = hmac.compare_digest(message, _proof(self.key, self._nonce))
-        return Tunnel(self._world, link, self._accept) if is_member else None
+        self.entry_id = message[_PROOF_BYTES : _PROOF_BYTES + _ID_BYTES].decode(errors="replace")
+        accept = self._accept_for(self.entry_id) if self._is_proof(message) else None
+        return None if accept is None else Tunnel(self._world, link, accept)

@@ -1,4 +1,4 @@
-"""What standalone-port does in both kinds of cluster: it holds new clients, and accepts tunnels."""
+"""What standalone-port does whether it relays or routes: it holds new clients, and accepts tunnels."""
 
 from __future__ import annotations
 
@@ -11,8 +11,8 @@ from starling.cluster.core.core import Core
 from starling.cluster.node.clients.addresses import PROTECTED_MODE_ERROR, is_local
 from starling.cluster.node.clients.registry import ENDED_GRACE_MS, Clients
 from starling.cluster.node.standalone.client import StandaloneClient
-from starling.cluster.node.standalone.handshake import KEY_BYTES, PrimaryEnd, silence_ms
-from starling.cluster.node.standalone.tunnel import Address
+from starling.cluster.node.standalone.handshake import KEY_BYTES, AcceptedEnd, silence_ms
+from starling.cluster.node.standalone.tunnel import Accept, Address
 from starling.cluster.node.world import Endpoint, Timer
 from starling.cluster.spec.client_origin import ClientOrigin
 
@@ -40,7 +40,7 @@ class StandalonePort(ABC):
         """The relayed clients that have yet to authenticate, oldest first."""
         self.world.expendable.append(self.unauthenticated)
         self._member_ids = core.members.ids
-        self._incoming: list[PrimaryEnd] = []
+        self._incoming: list[AcceptedEnd] = []
         self._timer: Timer | None = None
         self.reset_statistics()
 
@@ -57,7 +57,7 @@ class StandalonePort(ABC):
             return {"total_relay_connections": self._relayed_total, "relay_wait_timeouts": self._timeouts}
         return {}
 
-    # What depends on the kind of cluster
+    # What differs between relaying and routing
 
     @abstractmethod
     def primary_changed(self) -> None:
@@ -74,8 +74,8 @@ class StandalonePort(ABC):
     def _why_unavailable(self) -> str: ...
 
     @abstractmethod
-    def _connection_for(self, by_tls: bool, path: tuple[Address, ...]) -> Endpoint | None:
-        """The `Accept` of a trusted tunnel."""
+    def _acceptor(self, entry_id: str) -> Accept | None:
+        """Returns what accepts the streams of a trusted tunnel, or None to refuse it. A relay has no id."""
 
     # Tunnels
 
@@ -109,22 +109,26 @@ class StandalonePort(ABC):
                 if end.tunnel.silent_ticks * 1000 > 2 * silence_ms(self._options):
                     end.abort()
 
-    def accept_tunnel(self) -> Endpoint | None:
-        """Returns the handler for a relay's connection to the bus port, or None to refuse it."""
+    def accept_tunnel(self) -> Endpoint:
+        """Returns the handler for a tunnel's connection to the bus port."""
         self._incoming = [end for end in self._incoming if not end.is_closed]
         pending = [end for end in self._incoming if end.tunnel is None]
         if len(pending) >= _HANDSHAKES_MAX:
             pending[0].abort()
-        self._incoming.append(self._new_end(self._core.settings.relay_key))
+        key = self._core.settings.relay_key
+        self._incoming.append(AcceptedEnd(self.world, key, partial(self._accept_for, key)))
         return self._incoming[-1]
 
-    def _new_end(self, key: bytes) -> PrimaryEnd:
-        return PrimaryEnd(self.world, key, partial(self._accept_stream, key))
+    def _accept_for(self, proven_key: bytes, entry_id: str) -> Accept | None:
+        accept = self._acceptor(entry_id)
+        return None if accept is None else partial(self._accept_stream, proven_key, accept)
 
-    def _accept_stream(self, proven_key: bytes, by_tls: bool, path: tuple[Address, ...]) -> Endpoint | None:
+    def _accept_stream(
+        self, proven_key: bytes, accept: Accept, by_tls: bool, path: tuple[Address, ...]
+    ) -> Endpoint | None:
         self._revoke_removed_members()
         is_welcome = proven_key == self._core.settings.relay_key and not self._clients.is_stopping
-        return self._connection_for(by_tls, path) if is_welcome else None
+        return accept(by_tls, path) if is_welcome else None
 
     # Clients
 

@@ -1,4 +1,4 @@
-"""standalone-port of an unsharded cluster: relays clients to the primary, until that changes.
+"""standalone-port while no database is spread: relays clients to the primary, until that changes.
 
 Only a node that serves as the primary accepts a tunnel, and it never relays what arrives in one. Nodes that
 disagree about the primary therefore cannot form a loop: their clients just wait.
@@ -9,6 +9,7 @@ each batch, just before it sends, because the batch's own fsync may be the stall
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from itertools import islice
 from typing import Final
 
@@ -19,7 +20,7 @@ from starling.cluster.node.clients.registry import Clients
 from starling.cluster.node.standalone.client import StandaloneClient
 from starling.cluster.node.standalone.handshake import RelayEnd, Route, silence_ms
 from starling.cluster.node.standalone.port import RETRY_MS, StandalonePort
-from starling.cluster.node.standalone.tunnel import PING, Address
+from starling.cluster.node.standalone.tunnel import PING, Accept, Address
 from starling.cluster.node.world import Endpoint
 from starling.cluster.spec.client_origin import ClientOrigin
 
@@ -30,7 +31,8 @@ _STANDALONE_TLS: Final = _STANDALONE._replace(by_tls=True)
 
 
 def _needs_primary(origin: ClientOrigin) -> bool:
-    return origin.is_standalone and not origin.by_replica_port
+    is_routed = origin.router is not None or origin.stream is not None
+    return origin.is_standalone and not (origin.by_replica_port or is_routed)
 
 
 class RelayPort(StandalonePort):
@@ -42,6 +44,8 @@ class RelayPort(StandalonePort):
         self._draining: list[RelayEnd] = []
         """Earlier tunnels to the same primary, which stay open until their clients have left."""
         self._next_attempt_ms = 0
+        self._has_clients = False
+        """Whether this node has served a client as the primary since it last disconnected them all."""
         self._failure = ""
         """Why the primary has not accepted the last client that was offered to it."""
 
@@ -50,7 +54,7 @@ class RelayPort(StandalonePort):
     def _is_primary(self) -> bool:
         """Whether this node can serve requests, so that none would get MOVED, CLUSTERDOWN or READONLY."""
         core, server = self._core, self._server
-        is_owner = core.is_ok and core.owners[0] is core.me
+        is_owner = core.is_ok and core.owners[0] is core.me and not server.is_sharded
         return is_owner and server.replication.primary is None and not server.loading
 
     def _admits(self) -> bool:
@@ -67,7 +71,7 @@ class RelayPort(StandalonePort):
         owner = self._core.owners[0]
         if owner is None or owner is self._core.me or owner.seems_down():
             return None
-        if not owner.relay_key:
+        if not owner.relay_key or self._server.is_sharded:
             return None
         return Route(owner.host, owner.bus_port, owner.relay_key, self._options.tls_cluster)
 
@@ -76,17 +80,20 @@ class RelayPort(StandalonePort):
         blocked and postponed requests are retried, which would be answered with a redirect.
         """
         if not self._is_primary():
-            leaving = [
-                each for each in self._clients if _needs_primary(each.session.origin) and not each.lingers
-            ]
-            for connection in leaving:
-                connection.lingers = True
-                connection.close_unanswered()
-            drain(self.world, dict.fromkeys(leaving, self.world.now_ms() + LINGER_MS))
+            if self._has_clients:
+                self._has_clients = False
+                self._disconnect(_needs_primary, answers=False)
             for end in self._incoming:
-                if end.tunnel is None or (not end.tunnel.streams and end.tunnel.link.is_flushed()):
+                if end.tunnel and not (end.entry_id or end.tunnel.streams) and end.tunnel.link.is_flushed():
                     end.abort()
         self._drop_outdated_tunnels()
+
+    def _disconnect(self, is_concerned: Callable[[ClientOrigin], bool], *, answers: bool) -> None:
+        leaving = [each for each in self._clients if is_concerned(each.session.origin) and not each.lingers]
+        for connection in leaving:
+            connection.lingers = True
+            (connection.close if answers else connection.close_unanswered)()
+        drain(self.world, dict.fromkeys(leaving, self.world.now_ms() + LINGER_MS))
 
     def _drop_outdated_tunnels(self) -> None:
         route = self._route()
@@ -123,20 +130,25 @@ class RelayPort(StandalonePort):
     # New connections
 
     def accept(self, *, by_tls: bool) -> Endpoint:
-        if not by_tls and self._admits():  # The role may change during a TLS handshake.
-            return ClientConnection(self._clients, _STANDALONE)
+        # The role may change during a TLS handshake.
+        if not (by_tls or self._server.is_sharded) and self._admits():
+            return self._plain_connection(_STANDALONE)
         return super().accept(by_tls=by_tls)
 
-    def accept_tunnel(self) -> Endpoint | None:
-        return super().accept_tunnel() if self._is_primary() else None
+    def _plain_connection(self, origin: ClientOrigin) -> ClientConnection:
+        self._has_clients = True
+        return ClientConnection(self._clients, origin)
 
-    def _connection_for(self, by_tls: bool, _path: tuple[Address, ...]) -> Endpoint | None:
-        if not self._admits():
+    def _acceptor(self, entry_id: str) -> Accept | None:
+        return self._relayed_connection if self._is_primary() and not entry_id else None
+
+    def _relayed_connection(self, by_tls: bool, _path: tuple[Address, ...]) -> Endpoint | None:
+        if self._server.is_sharded or not self._admits():
             return None
-        return ClientConnection(self._clients, _STANDALONE._replace(by_tls=by_tls, is_relayed=True))
+        return self._plain_connection(_STANDALONE._replace(by_tls=by_tls, is_relayed=True))
 
     def _serve_here(self, client: StandaloneClient) -> None:
-        client.serve_here(ClientConnection(self._clients, _STANDALONE_TLS if client.by_tls else _STANDALONE))
+        client.serve_here(self._plain_connection(_STANDALONE_TLS if client.by_tls else _STANDALONE))
 
     def accepted(self, client: StandaloneClient) -> None:
         self._failure = ""

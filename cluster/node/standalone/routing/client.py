@@ -22,6 +22,7 @@ from starling.cluster.node.standalone.routing.tunnels import Tunnels
 from starling.cluster.node.standalone.tunnel import WINDOW_BYTES
 from starling.cluster.node.world import Link
 from starling.cluster.session.session import Kind, Session
+from starling.protocol.spread import HOME_SLOT
 
 _RECHECK_MAX_MS: Final = 250
 _ENDED_RETRY_MAX_MS: Final = 25
@@ -115,7 +116,7 @@ class RoutedClient(RequestRouter):
         user = session.restricted_user
         if user is not None and not user.allows(entry.spec, argv):
             return False
-        slot = entry.slot(argv)
+        slot = entry.slot(argv) if server.is_spread(session.database) else HOME_SLOT
         if slot >= 0:
             request = Request(argv, slot, entry.may_replicate)
             if entry.runs_scripts and not attach_script(self._server, request, entry, argv):

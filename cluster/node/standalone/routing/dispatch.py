@@ -6,7 +6,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Final
 
-from starling.cluster.engine.command_table import CommandEntry
+from starling.cluster.engine.command_table import CommandEntry, is_custom
 from starling.cluster.engine.routed import session_fields
 from starling.cluster.node.standalone.routing import broadcast, client_commands, scripts
 from starling.cluster.node.standalone.routing.keyspace import ON_ALL_KEYS
@@ -22,6 +22,7 @@ from starling.cluster.session.session import NO_KEYS, SEVERAL_SLOTS, Session
 from starling.cluster.session.waits import Wait, WaitReason
 from starling.cluster.spec.uncertain import ends_connection
 from starling.protocol.resp.types import ErrorReply
+from starling.protocol.spread import HOME_SLOT
 
 FOR_SHARD: Final = Wait(WaitReason.SHARD)
 _CHANGE_SESSION: Final = ("auth", "hello", "reset", "client|")
@@ -50,11 +51,13 @@ class Dispatcher:
         is_login = entry.name == "auth" or (entry.name == "hello" and len(argv) > 4)
         if is_login and not self._tunnels.core.voters.can_reach_majority():
             return _ISOLATED
-        return refusal(entry, argv, self._tunnels.server, is_in_transaction=self._session.queue is not None)
+        return refusal(entry, argv, self._tunnels.server, self._session)
 
     def forward(self, entry: CommandEntry, argv: list[bytes], queued: Queue) -> bool:
         session = self._session
         self._pipeline.begin()
+        if self._goes_home(entry):
+            session.slot = HOME_SLOT
         procedure = self._procedure(entry, argv, queued)
         request = self._single(entry, argv) if procedure is None else compound(procedure, argv)
         if request is None:
@@ -66,6 +69,15 @@ class Dispatcher:
         is_ordinary = argv[0] in self._ordinary and session.slot != NO_KEYS
         self._pipeline.is_draining = not is_ordinary or request.procedure is not None
         return True
+
+    def _goes_home(self, entry: CommandEntry) -> bool:
+        """Returns whether a request is about whole databases."""
+        server = self._tunnels.server
+        if entry.is_search or entry.name == "swapdb":
+            return not server.is_spread(0) if entry.is_search else server.spread.has_whole
+        if server.is_spread(self._session.database) or entry.name == "flushall" or "pubsub" in entry.flags:
+            return False
+        return entry.is_keyed or entry.name in ON_ALL_KEYS or is_custom(entry.spec)
 
     def after_request(self) -> None:
         """Passes on to the other nodes what a request has changed in the session."""
@@ -95,7 +107,7 @@ class Dispatcher:
             return client_commands.kill_clients(self._survey, session, argv)
         if name == "script|exists":
             return scripts.exists(self._survey, argv)
-        return self._on_several_nodes(name, argv)
+        return self._on_several_nodes(name, argv) if session.slot == NO_KEYS else None
 
     def _on_several_nodes(self, name: str, argv: list[bytes]) -> Procedure | None:
         tunnels = self._tunnels
@@ -114,7 +126,7 @@ class Dispatcher:
         session = self._session
         if session.queue is not None or entry.name == "sunsubscribe":
             return None
-        if not (entry.is_keyed or entry.name.startswith("function|")):
+        if not (entry.is_keyed or session.slot == HOME_SLOT or entry.name.startswith("function|")):
             return None
         if entry.is_keyed and entry.first_arg_index == 1 and entry.flags.isdisjoint(("blocking", "pubsub")):
             self._ordinary[argv[0].lower()] = self._ordinary[argv[0].upper()] = entry

@@ -1,16 +1,10 @@
-"""Extends a tunnel's handshake by the entry node's id, so that a removed member's tunnels can be closed."""
+"""The entry node's end of a tunnel, which also notes whether the other node answers."""
 
 from __future__ import annotations
 
-from typing import Final
-
-from starling.cluster.node.standalone.handshake import PrimaryEnd, RelayEnd, Route
-from starling.cluster.node.standalone.tunnel import Accept, Tunnel
+from starling.cluster.node.standalone.handshake import ENTRY_ID_BYTES, RelayEnd, Route
+from starling.cluster.node.standalone.tunnel import Tunnel
 from starling.cluster.node.world import Link, World
-
-_ID_BYTES: Final = 40
-_EXTENSION_BYTES: Final = _ID_BYTES + 2048
-"""The id is padded to the size that release 2.0 expects."""
 
 
 class EntryEnd(RelayEnd):
@@ -35,17 +29,5 @@ class EntryEnd(RelayEnd):
     def _answered(self, link: Link, message: bytes) -> Tunnel:
         self.is_probing = False
         tunnel = super()._answered(link, message)
-        link.write(self._node_id.encode().ljust(_EXTENSION_BYTES, b"\0"))
+        link.write(self._node_id.encode().ljust(ENTRY_ID_BYTES, b"\0"))
         return tunnel
-
-
-class OwnerEnd(PrimaryEnd):
-    def __init__(self, world: World, key: bytes, accept: Accept) -> None:
-        super().__init__(world, key, accept)
-        self._expected_bytes += _EXTENSION_BYTES
-        self.node_id = ""
-
-    def _answered(self, link: Link, message: bytes) -> Tunnel | None:
-        extension = message[-_EXTENSION_BYTES:]
-        self.node_id = extension[:_ID_BYTES].decode(errors="replace")
-        return super()._answered(link, message[:-_EXTENSION_BYTES])

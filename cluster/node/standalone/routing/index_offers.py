@@ -12,7 +12,7 @@ from typing import Final
 from starling.cluster.core.peers import Peer
 from starling.cluster.node.standalone.routing.calls import Caller
 from starling.cluster.node.standalone.routing.tunnels import Tunnels
-from starling.cluster.server.index_definitions import OFFER
+from starling.cluster.server.index_definitions import OFFER, follow_spread
 from starling.cluster.server.node_calls import NodeCall, NodeCalls
 from starling.protocol.search_definitions import NO_DEFINITIONS
 
@@ -28,6 +28,7 @@ class IndexOffers:
         self._told: dict[str, object] = {}
 
     def tick(self) -> None:
+        follow_spread(self._tunnels.server)
         core, definitions = self._core, self._search.definitions()
         if definitions.version == NO_DEFINITIONS.version or self._caller.is_busy:
             return

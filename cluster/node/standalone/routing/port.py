@@ -1,4 +1,4 @@
-"""standalone-port of a sharded cluster: accepts clients as their entry node, and streams as an owner."""
+"""standalone-port with spread databases: accepts clients as their entry node, and streams as an owner."""
 
 from __future__ import annotations
 
@@ -11,13 +11,12 @@ from starling.cluster.node.clients.addresses import is_local
 from starling.cluster.node.clients.connections import ClientConnection
 from starling.cluster.node.clients.registry import Clients
 from starling.cluster.node.standalone.client import StandaloneClient
-from starling.cluster.node.standalone.port import StandalonePort
+from starling.cluster.node.standalone.relay import RelayPort
 from starling.cluster.node.standalone.routing.calls import Caller
 from starling.cluster.node.standalone.routing.client import RoutedClient, RoutedClients
-from starling.cluster.node.standalone.routing.handshake import OwnerEnd
 from starling.cluster.node.standalone.routing.index_offers import IndexOffers
 from starling.cluster.node.standalone.routing.tunnels import Tunnels
-from starling.cluster.node.standalone.tunnel import Address
+from starling.cluster.node.standalone.tunnel import Accept, Address
 from starling.cluster.node.world import Endpoint
 from starling.cluster.server.node_calls import NodeCalls
 from starling.cluster.session.session import Session
@@ -26,8 +25,15 @@ from starling.cluster.spec.client_origin import ClientOrigin, StreamState
 _TICK_MS: Final = 1000
 
 
-class RoutingPort(StandalonePort):
-    """A node without the port has no relay key until it needs one, so unused routing costs no bus traffic."""
+def _is_client(origin: ClientOrigin) -> bool:
+    return origin.is_standalone and origin.stream is None and not origin.by_replica_port
+
+
+class RoutingPort(RelayPort):
+    """Routes new clients while a database is spread, and otherwise relays them.
+
+    A node without the port has no relay key until it needs one, so unused routing costs no bus traffic.
+    """
 
     def __init__(self, clients: Clients, core: Core) -> None:
         self._tunnels = Tunnels(clients, core, partial(self._connection_for, is_loopback=True))
@@ -47,13 +53,22 @@ class RoutingPort(StandalonePort):
             return {}
         fields = super().info_fields(section)
         if section == "clients":
-            fields["relay_connections"] = len(self._routed.connected)
+            fields["relay_connections"] = len(self._relayed) + len(self._routed.connected)
         elif section == "stats":
             fields["relay_wait_timeouts"] = self._timeouts + self._tunnels.timeouts
         return fields
 
     def primary_changed(self) -> None:
+        super().primary_changed()
         self._tunnels.drop_outdated()
+
+    def spread_changed(self) -> None:
+        """Once databases are spread, disconnects the clients that take them for whole. They still get the
+        replies to the requests that have run. A routed client can stay when the databases become whole.
+        """
+        if self._server.is_sharded:
+            self._disconnect(_is_client, answers=True)
+        self.primary_changed()
 
     def reauthenticate(self) -> None:
         if self._core.settings.relay_key:
@@ -66,6 +81,8 @@ class RoutingPort(StandalonePort):
 
     def tick(self) -> None:
         super().tick()
+        if not self._server.is_sharded:
+            self._need_key()  # A relay does not ask for it.
         self._tunnels.ping()
         self._check_entry_nodes()
         self._check_subscribers()
@@ -95,10 +112,12 @@ class RoutingPort(StandalonePort):
         publications.check_losses()
 
     def _admits(self) -> bool:
-        return not self._why_unavailable()
+        return not self._why_unavailable() if self._server.is_sharded else super()._admits()
 
     def _why_unavailable(self) -> str:
         core = self._core
+        if not self._server.is_sharded:
+            return super()._why_unavailable()
         if not core.members.primary_ids or core.management.is_founding:
             return "this node has not joined a cluster"
         if not core.management.is_managed:
@@ -110,6 +129,9 @@ class RoutingPort(StandalonePort):
         return ""
 
     def _serve_here(self, client: StandaloneClient) -> None:
+        if not self._server.is_sharded:
+            super()._serve_here(client)
+            return
         self._need_key()
         self._relayed_total += 1
         origin = ClientOrigin(by_tls=client.by_tls, is_standalone=True)
@@ -117,17 +139,17 @@ class RoutingPort(StandalonePort):
 
     # As an owner
 
-    def accept_tunnel(self) -> Endpoint | None:
+    def accept_tunnel(self) -> Endpoint:
         self._need_key()
         return super().accept_tunnel()
 
-    def _new_end(self, key: bytes) -> OwnerEnd:
-        return OwnerEnd(self.world, key, partial(self._accept_stream, key))
+    def _acceptor(self, entry_id: str) -> Accept | None:
+        return self._connection_for if entry_id else super()._acceptor(entry_id)
 
     def _check_entry_nodes(self) -> None:
         """Closes the tunnels of removed members."""
         for end in self._incoming:
-            if isinstance(end, OwnerEnd) and end.tunnel is not None and end.node_id not in self._core.peers:
+            if end.entry_id and end.entry_id not in self._core.peers:
                 end.abort()
 
     def _connection_for(

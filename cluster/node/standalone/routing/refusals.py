@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from typing import Final
 
-from starling.cluster.engine.command_table import CommandEntry
+from starling.cluster.engine.command_table import CommandEntry, is_custom
+from starling.cluster.engine.routed import SEES_ONE_SHARD
 from starling.cluster.engine.shard_rules import command_kind, slots_kind
 from starling.cluster.node.standalone.routing.splitting import is_splittable
 from starling.cluster.server.server import Server
-from starling.cluster.session.session import SEVERAL_SLOTS
+from starling.cluster.session.session import SEVERAL_SLOTS, Session
 from starling.cluster.spec import shard_limits as limits
 from starling.protocol.resp.types import ErrorReply
 
@@ -42,16 +43,30 @@ _NOT_ATOMIC: Final = ErrorReply(
 )
 
 
-def refusal(
-    entry: CommandEntry, argv: list[bytes], server: Server, *, is_in_transaction: bool
-) -> ErrorReply | None:
-    if kind := command_kind(entry, argv, server, is_in_transaction):
+def _runs_at_home(entry: CommandEntry, kind: str, server: Server) -> bool:
+    """Returns whether a command without keys needs no other shard, if the selected database is whole."""
+    if kind == limits.CUSTOM or entry.is_search:
+        return not (entry.is_search and server.is_spread(0))
+    is_about_keys = entry.name in (*SEES_ONE_SHARD, "swapdb") and not (
+        entry.name == "flushall" and server.is_sharded
+    )
+    return kind == limits.KEYLESS_IN_MULTI and (is_about_keys or is_custom(entry.spec))
+
+
+def refusal(entry: CommandEntry, argv: list[bytes], server: Server, session: Session) -> ErrorReply | None:
+    is_in_transaction, is_spread = session.queue is not None, server.is_spread(session.database)
+    kind = command_kind(entry, argv, server, is_in_transaction)
+    if kind and (is_spread or not _runs_at_home(entry, kind, server)):
         what, reason = ("{}", _UNBLOCK) if entry.name == "client|unblock" else _REASONS[kind]
         what = what.format(entry.name.upper().replace("|", " "))
         return ErrorReply(
             f"ERR {what} is not available on standalone-port of a sharded cluster: {reason}".encode()
         )
-    if not entry.is_keyed or entry.name == "sunsubscribe" or entry.slot(argv) != SEVERAL_SLOTS:
+    if (
+        not (is_spread and entry.is_keyed)
+        or entry.name == "sunsubscribe"
+        or entry.slot(argv) != SEVERAL_SLOTS
+    ):
         return None
     kind = slots_kind(entry)
     if kind == limits.CROSS_SLOT:

@@ -32,6 +32,7 @@ from starling.cluster.session.session import NO_KEYS, SEVERAL_SLOTS, Session
 from starling.cluster.spec.uncertain import invites_resend
 from starling.protocol.resp.reply_scanner import split_array
 from starling.protocol.resp.types import NULL_ARRAY, OK
+from starling.protocol.spread import HOME_SLOT
 
 Queue = list[tuple[CommandEntry, list[bytes]]]
 
@@ -92,6 +93,8 @@ class Transactions:
 
     def _execute(self, argv: list[bytes], queue: Queue, sources: Sources) -> Procedure:
         slot = reduce(merge_slots, [entry.slot(command) for entry, command in queue], self._slot)
+        if not self._server.is_spread(self._session.database):
+            slot = merge_slots(HOME_SLOT, self._slot) if self._server.is_sharded else HOME_SLOT
         if slot == SEVERAL_SLOTS:
             if self._streams or not self._server.options.standalone_split_transactions:
                 return [_CROSS_SLOT]

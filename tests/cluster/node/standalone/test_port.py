@@ -5,7 +5,8 @@ import hmac
 import pytest
 
 from starling.cluster.node.clients.ports import StartError
-from starling.cluster.node.standalone.tunnel import WINDOW_BYTES
+from starling.cluster.node.standalone.frames import encode_frame
+from starling.cluster.node.standalone.tunnel import PING, WINDOW_BYTES
 from starling.protocol.gossip.envelope import RELAY_LINK
 from starling.tools.sim.nodes.cluster import SimCluster
 from tests.cluster.node.simulated import info_fields
@@ -138,11 +139,15 @@ def test_a_tunnel_needs_a_fresh_proof_of_membership(cluster):
         assert client.reply().startswith(b"ERR unknown command")
 
 
-def test_only_the_primary_accepts_a_tunnel(cluster):
-    client = Client(cluster, cluster.replica, BUS)
-    client.link.write(RELAY_LINK)
-    cluster.run(10)
-    assert (client.data, client.is_closed) == (b"", True)
+def test_only_the_primary_accepts_a_relay(cluster):
+    for host in cluster.hosts:
+        client = Client(cluster, host, BUS)
+        client.link.write(RELAY_LINK)
+        cluster.run(10)
+        proof = hmac.digest(host.node.core.settings.relay_key, b"starling relay " + client.data, "sha256")
+        client.link.write(proof + encode_frame(0, PING, 0, b""))
+        cluster.run(10)
+        assert client.is_closed == (host is not cluster.primary)
 
 
 FAULTS = {
