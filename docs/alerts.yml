@@ -49,7 +49,7 @@ groups:
       - alert: WritesLost  # the only in-sync copy returned without its data
         expr: starling_lost_writes_age_seconds < 86400
         annotations: {findings: writes-lost}
-      - alert: NoVoterMayFail  # one more failure would stop an unsharded cluster
+      - alert: NoVoterMayFail  # one more failure would stop a cluster of one or two shards
         expr: 2 * (starling_voters_reachable - 1) <= starling_voters
         for: 5m
         annotations: {findings: no-extra-voter}

@@ -708,7 +708,7 @@ class Directives:
     """Like `standalone-announce-port`, for `standalone-replica-tls-port`."""
     sentinel_port = Integer(0, 0, 65535, shared=False)
     """A port on which a node answers as a Sentinel. It needs `standalone-port`. 0
-    disables it. See docs/reference/unsharded.md."""
+    disables it. See docs/reference/sentinel.md."""
     sentinel_tls_port = Integer(0, 0, 65535, shared=False)
     """Like `sentinel-port`, for TLS clients."""
     sentinel_announce_port = Integer(0, 0, 65535, shared=False)

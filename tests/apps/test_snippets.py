@@ -1,6 +1,7 @@
 """Runs the snippets of docs/applications.md. test_unsharded.py runs those of the queues without shards."""
 
 import os
+import re
 import sys
 
 import pytest
@@ -9,7 +10,8 @@ from starling.testing import Cluster
 from tests.apps.javascript import PROGRAMS, javascript_environment
 from tests.apps.queues import Application, run_across
 from tests.apps.routed import SETTINGS
-from tests.apps.snippets import restricted_url, snippet
+from tests.apps.snippets import PAGE, restricted_url, snippet
+from tests.support import manual
 from tests.support.process import output_of
 
 pytestmark = [pytest.mark.release, pytest.mark.xdist_group("apps"), pytest.mark.timeout(900)]
@@ -84,7 +86,7 @@ def test_celery_runs_chains_and_chords(cluster, sharded, tmp_path):
 
 @on_both
 @pytest.mark.parametrize("name", ["rq", "arq"])
-def test_rq_and_arq_need_an_unsharded_cluster(cluster, sharded, name, tmp_path):
+def test_rq_and_arq_need_a_whole_database_by_default(cluster, sharded, name, tmp_path):
     split_transactions(cluster, allowed=sharded)
     with Application(name, restricted_url(cluster), tmp_path) as app:
         app.start_worker()
@@ -93,8 +95,9 @@ def test_rq_and_arq_need_an_unsharded_cluster(cluster, sharded, name, tmp_path):
         assert ("slot" in app.log().lower()) == sharded
 
 
-@pytest.mark.parametrize("name", ["celery", "dramatiq", "bullmq", "huey", "django"])
-def test_jobs_finish_through_one_address_across_a_killed_primary(name, tmp_path):
+@pytest.mark.parametrize("name", ["celery", "dramatiq", "bullmq", "huey", "django", "rq"])
+def test_jobs_finish_through_one_address_across_a_killed_primary(name, tmp_path, monkeypatch):
+    monkeypatch.setenv(*re.search(r"`(RQ_KEY_PREFIX)=(.*?)`", manual.section(PAGE, "RQ")).groups())
     settings = SETTINGS | {"standalone_split_transactions": name == "django"}
     queue = {"bullmq": "bull", "huey": "huey.redis.huey"}.get(name, name)
     with Cluster(replicas=1, **settings) as cluster:
