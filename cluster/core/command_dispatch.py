@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from starling.cluster.core import admin_commands as admin
+from starling.cluster.core import refusals
 from starling.cluster.core import server_reports as reports
-from starling.cluster.core import unsharded
 from starling.cluster.core.components import Components
 from starling.cluster.core.data.autopilot_io import AutopilotCommand
 from starling.cluster.core.data.migration_commands import MigrationCommand, StartExport
@@ -51,8 +51,7 @@ class CommandDispatch:
             admission.check_spread(self._members, self._slot_map, self._management, agreed, command)
         if self._identity.holder_address and isinstance(command, _NEED_THE_ID):
             raise admin.CommandRefused(f"ERR {self._identity.refusal}")
-        if self._env.settings.unsharded:
-            unsharded.check_command(self._members, self._voters, command)
+        refusals.check_command(self._members, self._voters, self._management.spread, command)
         match command:
             case reports.ReplicationStatus():
                 self._update_replication_status(command)
@@ -131,10 +130,10 @@ class CommandDispatch:
         self._to.roles.set_loading(report.data.state.is_flawed or not has_data)
 
     def _take_over(self) -> None:
-        """Runs CLUSTER FAILOVER TAKEOVER, which also revives an unsharded cluster without a majority."""
+        """Runs CLUSTER FAILOVER TAKEOVER, which also gives up a lost majority of voting members."""
         voters = self._voters
         me = self._members.me
-        revives = voters.include_replicas and bool(voters.ids) and not voters.can_reach_majority()
+        revives = voters.include_replicas and voters.keep_their_votes and not voters.can_reach_majority()
         if self._members.my_primary() or self._to.restart.may_yield or (revives and me.owned):
             self._outbox.emit(DataChosen())
         if revives and me.owned:
@@ -144,9 +143,10 @@ class CommandDispatch:
             self._to.restart.keep_loaded_data()
         elif not (revives and me.owned):
             self._to.manual.start("TAKEOVER")
-            self._to.agreement.note_override()
+            if not voters.include_replicas:
+                self._to.agreement.note_override()
         if revives:
-            self._to.voter_changes.drop_unreachable()
+            self._to.agreement.drop_unreachable()
         self._to.old_copy.took_over()
         self._to.shared.catch_up.took_over()
 
@@ -200,10 +200,12 @@ class CommandDispatch:
             self._outbox.save(durable=True)
 
     def _update_replication_status(self, command: reports.ReplicationStatus) -> None:
-        self._local_copy.status_reported(command)
+        self._local_copy.status_reported(command, shows_link=self._management.spread.has_whole)
         self._management.note_keys(command.has_keys)
         self._to.step_down.status_reported(command)
-        self._to.prober.announce_health(self._to.autopilot.coordinator_id)
+        self._to.prober.announce_health(
+            self._to.autopilot.coordinator_id, to_all=self._management.spread.has_whole
+        )
         state = self._local_copy.data.state
         is_unusable = state.is_discarded or state.is_flawed
         # A founding cluster has no data to lack, and is spared a rumor from each of its replicas.

@@ -25,9 +25,10 @@ from starling.cluster.core.failover.handover.manual import ManualFailover
 from starling.cluster.core.failover.handover.replica_migration import SpareReplicas
 from starling.cluster.core.failover.handover.restart import Restart
 from starling.cluster.core.failover.handover.step_down import StepDown
+from starling.cluster.core.failover.voter_lists.old_list import OldList
 from starling.cluster.core.failover.voter_lists.voter_agreement import VoterAgreement
-from starling.cluster.core.failover.voter_lists.voter_changes import VoterChanges
 from starling.cluster.core.failover.voter_lists.voter_state import VoterStates
+from starling.cluster.core.failover.voter_lists.wanted import WantedVoters
 from starling.cluster.core.failover.write_acks.epoch_grants import EpochGrants
 from starling.cluster.core.failover.write_acks.in_sync import InSyncSets
 from starling.cluster.core.failover.write_acks.read_lease import ReadLease
@@ -133,8 +134,8 @@ class Components:
             self.config_epoch, self.roles,
         )  # fmt: skip
         self.membership = Membership(
-            env, outbox, members, slot_map, epochs, management, state.tombstones, self.gossip, self.announcer,
-            self.addresses, self.slots, self.roles, self.anti_entropy,
+            env, outbox, members, voters, slot_map, epochs, management, state.tombstones, self.gossip,
+            self.announcer, self.addresses, self.slots, self.roles, self.anti_entropy,
             MembershipListener(self._member_changed, self._merge_claim, self._forgotten),
         )  # fmt: skip
         self.forgetting = Forgetting(
@@ -162,18 +163,24 @@ class Components:
             env, outbox, members, voters, slot_map, votes, promises, local_copy, self.records,
             self.read_lease, self.reelection,
         )  # fmt: skip
-        self.voter_changes = VoterChanges(
-            env, outbox, members, voters, local_copy, management, self.records, self.in_sync,
-            self.read_lease, self.reelection, lambda: self.autopilot.leaving_replica,
-            lambda: self.autopilot.is_record_on_majority(),
-        )  # fmt: skip
+        self.old_list = OldList(
+            outbox,
+            voters,
+            management,
+            self.records,
+            self.read_lease,
+            lambda: self.agreement.old_list_changed(),
+        )
+        self.wanted_voters = WantedVoters(
+            env, members, voters, slot_map, management, lambda: self.autopilot.leaving_id
+        )
         states = VoterStates(
             env, outbox, members, voters, epochs, votes, promises, management, self.slots, self.records,
             self.merge,
         )  # fmt: skip
         self.agreement = VoterAgreement(
-            env, outbox, members, voters, slot_map, epochs, management, states, self.round_trip,
-            self._voters_changed,
+            env, outbox, members, voters, epochs, management, states, self.wanted_voters, self.old_list,
+            self.round_trip, self._voters_changed,
         )  # fmt: skip
         self.crashes = Crashes(
             env, outbox, members, voters, slot_map, local_copy, self.records, self.round_trip, self.prober,
@@ -237,12 +244,12 @@ class Components:
         env, outbox, members, voters = state.env, state.outbox, state.members, state.voters
         slot_map, local_copy, management = state.slot_map, state.local_copy, state.management
         participant = Participant(
-            env, outbox, members, slot_map, local_copy, management, self.roles, self.manual,
-            self.manual_status, self.in_sync, self.voter_changes,
+            env, outbox, members, voters, slot_map, local_copy, management, self.roles, self.manual,
+            self.manual_status, self.in_sync,
         )  # fmt: skip
         self.autopilot = Autopilot(
             env, outbox, members, voters, slot_map, local_copy, management, self.records, participant,
-            self._drop_removed, self.discovery,
+            self._drop_removed, self.discovery, self.wanted_voters,
         )  # fmt: skip
         self.shared = self.autopilot.shared
         self.health = Health(env, members, voters, slot_map, local_copy, management, state.identity)
@@ -255,7 +262,7 @@ class Components:
         self.witness = Witness(outbox, members, voters, self.records)
         self.old_copy = OldCopy(
             outbox, members, state.slot_map, epochs, state.local_copy, self.roles, self.slots, self.records,
-            self.in_sync, self.voter_changes,
+            self.in_sync, self.old_list,
         )  # fmt: skip
         self.id_check = IdentityCheck(
             state.env, outbox, members, voters, epochs, state.management, state.identity, self.announcer,
@@ -283,7 +290,6 @@ class Components:
             self.read_lease,
             self.in_sync,
             self.reelection,
-            self.voter_changes,
             self.agreement,
             self.spare,
             self.publishing,

@@ -28,7 +28,7 @@ from collections.abc import Set
 from dataclasses import replace
 from functools import partial
 
-from starling.cluster.core import nodes_format, unsharded
+from starling.cluster.core import nodes_format
 from starling.cluster.core.admin_commands import (
     AdminCommand,
 )
@@ -50,6 +50,7 @@ from starling.cluster.core.state.member_list import SharedView
 from starling.cluster.core.state.state import State
 from starling.protocol.data_state import DataStatus
 from starling.protocol.gossip import messages as bus
+from starling.protocol.gossip.autopilot_state import VOTERS_MIN
 from starling.protocol.gossip.capabilities import ALL_CAPABILITIES, ONE_DATABASE
 from starling.protocol.position import DataReport
 
@@ -82,7 +83,6 @@ class Core:
         """
         loaded = nodes_format.parse(saved) if saved is not None else None
         if loaded is not None:
-            unsharded.check_saved(settings, loaded)
             me = replace(loaded.me, incarnation=loaded.incarnation, is_loading=loaded.me.is_replica)
         else:
             me = Peer(make_node_id(rng), host, port, bus_port)
@@ -95,7 +95,12 @@ class Core:
         )  # fmt: skip
         self._open(State(Environment(settings, rng, now_ms), me, SharedView(), data or DataStatus()))
         self.outbox.emit(ClusterEvent("debug", f"Node {me.node_id} has started", "started", me.node_id))
-        unsharded.warn_of_few_voters(self._env, self.outbox)
+        if 0 < settings.shape.size < VOTERS_MIN:
+            self.outbox.trace(
+                "warning",
+                f"WARNING cluster-replicas {settings.replicas} gives fewer than {VOTERS_MIN} voters, so this "
+                "cluster cannot replace a primary that fails",
+            )
         if loaded is not None:
             self._components.restore(loaded)
         else:
@@ -229,7 +234,9 @@ class Core:
         self._begin(now_ms)
         self._components.announcer.settings_changed()
         self._components.roles.emit_role()
-        self._components.prober.announce_health(self.autopilot.coordinator_id)
+        self._components.prober.announce_health(
+            self.autopilot.coordinator_id, to_all=self.management.spread.has_whole
+        )
         self.discovery.settings_changed()
         self._settle()
 

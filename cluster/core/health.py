@@ -2,6 +2,7 @@
 
 A primary that cannot reach a majority of the primaries must stop accepting writes, because a replica on the
 other side of the partition may be taking over. It notices when its probes go unanswered for the node timeout.
+One without which there is no majority cannot be replaced, and goes on.
 
 A suspended process (SIGSTOP, a paused VM) notices nothing, and could resume long after it was replaced. A
 primary therefore stops serving when its timer fires more than the node timeout late, or when it restarts with
@@ -101,7 +102,7 @@ class Health:
             # It has stepped down, and must not wait when it wins an election later.
             self._needs_confirmation = False
         # A replica needs no confirmation, because it owns no slots that could have been taken over.
-        reaches = not self._voters.ids or self._voters.can_reach_majority()
+        reaches = not self._voters.ids or self._voters.let_me_serve()
         confirmed = self._is_confirmed() or self._me.is_replica
         if not reaches or not (confirmed or self._restarting):
             self._minority_ms = self._env.now_ms
@@ -122,6 +123,8 @@ class Health:
         # The loss of another shard must not stop the whole databases.
         if not self._settings.require_full_coverage or self._has_home():
             return True
+        if self._members.failing_primaries and not self._voters.can_reach_majority():
+            return False  # Nobody can declare them FAIL, or replace them.
         return not self._slot_map.uncovered and (
             not self._members.failed_primaries or self._awaits_takeovers()
         )

@@ -134,9 +134,7 @@ class MessageDispatch:
             case VoterState():
                 self._to.agreement.receive_state(peer, self._to.autopilot.screened(message))
             case bus.VoterListUpdate():
-                self._to.voter_changes.receive(peer, message)
-            case bus.VoterListAck():
-                self._to.voter_changes.receive_ack(peer, message)
+                self._to.old_list.receive(peer, message)
             case bus.DiskCheckRequest() | bus.DiskChecked():
                 self._to.step_down.disk_check.receive(peer, message)
             case bus.CrashCheck():
@@ -146,8 +144,8 @@ class MessageDispatch:
             case bus.LastWrite():
                 self._local_copy.note_last_write(peer, message.offset)
             case bus.VoteRequest():
-                self._to.voter_changes.adopt(message.voters)
-                self._to.voter.receive_request(peer, message)
+                if self._to.old_list.admits(peer, message.voters):
+                    self._to.voter.receive_request(peer, message)
             case bus.Vote():
                 self._to.candidate.receive_vote(peer, self._to.autopilot.screened(message))
                 self._to.slot_failover.receive_vote(message)

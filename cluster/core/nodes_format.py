@@ -30,7 +30,9 @@ Source: https://redis.io/docs/latest/commands/cluster-nodes/
 - `founding`: during a founding, the seeds' ids, the founder's first. `committed` is 1 once the seed cannot
   give it up.
 - `setAside`: the node's former id during its removal.
-- `voters`: an unsharded cluster's list of voters, with its ballot and version.
+- `voterList`: the agreed list of voters, and the ballot and proposal for the next.
+- `voters`: the list of an unsharded cluster of release 2.0, until it is converted. So long, the node can
+  return to that release.
 - `spread`: the spread databases, with their version. Without it, they are all spread, or with `voters` none.
 - `autopilot`: in Base64, the shape, the drained and the last 4,096 removed nodes, the term, the record and
   the node's last step.
@@ -53,7 +55,7 @@ from starling.cluster.core.state.granted_votes import GrantedVotes
 from starling.cluster.core.state.member_keys import keys_from_text
 from starling.cluster.core.state.state import State
 from starling.cluster.core.state.tombstones import tombstones_from_text
-from starling.cluster.core.state.voters import SavedVoterList
+from starling.cluster.core.state.voters import NO_LIST, SavedVoterList
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.messages import VERSION_MAX, SyncRecord, Tombstone, VoterList
 from starling.protocol.spread import UNDATED, DatedSpread, parse_dated_spread
@@ -201,18 +203,7 @@ def saved_text(state: State) -> str:
         lines[-1] += f" forgotten {state.tombstones.text}"
     if state.members.others and not state.member_keys.has_old_members:
         lines[-1] += " joinKeys 1"
-    if state.votes.records:
-        lines[-1] += f" inSync {records_text.to_text(state.votes.records.values())}"
-    if shards := records_text.shards_to_text(state.votes.records.values()):
-        lines[-1] += f" inSyncShards {shards}"
-    if reelecting := state.votes.reelecting():
-        lines[-1] += f" reelecting {','.join(reelecting)}"
-    if votes := state.votes.open_votes():
-        lines[-1] += f" openVotes {records_text.votes_to_text(votes)}"
-    if state.voters.unsharded_list is not None:
-        lines[-1] += f" voters {records_text.voters_to_text(state.voters.unsharded_list)}"
-    if state.voters.sharded_list != SavedVoterList():
-        lines[-1] += f" voterList {records_text.voter_list_to_text(state.voters.sharded_list)}"
+    lines[-1] += _voting_text(state)
     if state.promises.longest_ms:
         lines[-1] += f" promiseMs {state.promises.longest_ms}"
     if local_copy.last_in_sync:
@@ -238,6 +229,25 @@ def saved_text(state: State) -> str:
     if autopilot := saved_autopilot.to_text(management.saved):
         lines[-1] += f" autopilot {autopilot}"
     return "\n".join(lines) + " end 1\n"
+
+
+def _voting_text(state: State) -> str:
+    """Returns the variables that bind this node as a voter."""
+    text = ""
+    if state.votes.records:
+        text += f" inSync {records_text.to_text(state.votes.records.values())}"
+    if shards := records_text.shards_to_text(state.votes.records.values()):
+        text += f" inSyncShards {shards}"
+    if reelecting := state.votes.reelecting():
+        text += f" reelecting {','.join(reelecting)}"
+    if votes := state.votes.open_votes():
+        text += f" openVotes {records_text.votes_to_text(votes)}"
+    voters = state.voters
+    if voters.is_converting or not (state.management.spread or voters.saved.agreed.version):
+        text += f" voters {records_text.voters_to_text(voters.old_list or NO_LIST)}"
+    if voters.saved != SavedVoterList():
+        text += f" voterList {records_text.voter_list_to_text(voters.saved)}"
+    return text
 
 
 def _saved_fields(peer: Peer) -> str:
@@ -361,11 +371,8 @@ class _Parser:
             raise self._fail(f"bad node id {text[:60]!r}")
         return text
 
-    def _vars(self, fields: list[str]) -> dict[str, int]:
-        if len(fields) % 2 == 0:
-            raise self._fail("a variable has no value")
+    def _voting_vars(self, pairs: dict[str, str]) -> None:
         view = self._view
-        pairs = dict(zip(fields[1::2], fields[2::2], strict=True))
         try:
             view.sync_records = records_text.from_text(pairs.get("inSync", ""), pairs.get("inSyncShards", ""))
             reelecting = records_text.ids_from_text(pairs.get("reelecting", ""))
@@ -381,6 +388,13 @@ class _Parser:
                 view.voter_list = records_text.voter_list_from_text(pairs["voterList"])
         except ValueError as error:
             raise self._fail(f"bad voterList: {error}") from error
+
+    def _vars(self, fields: list[str]) -> dict[str, int]:
+        if len(fields) % 2 == 0:
+            raise self._fail("a variable has no value")
+        view = self._view
+        pairs = dict(zip(fields[1::2], fields[2::2], strict=True))
+        self._voting_vars(pairs)
         try:
             view.migrations = migration_records.from_text(pairs.get("migrations", ""))
             view.departed = migration_records.parse_slots(pairs["departed"]) if "departed" in pairs else 0

@@ -110,7 +110,6 @@ class Settings:
     seeds: tuple[str, ...] = ()
     cluster_name: str = ""
     may_found: bool = True
-    unsharded: bool = False
     databases: int = 0
     allows_databases: bool = False
     shards: int = 0

@@ -28,7 +28,7 @@ from typing import Final
 
 from starling.protocol.gossip import discovery
 from starling.protocol.gossip.autopilot_messages import AUTOPILOT_LAYOUTS
-from starling.protocol.gossip.autopilot_state import DATED_SPREAD, NO_STAMP, RECORD, STAMP
+from starling.protocol.gossip.autopilot_state import DATED_SPREAD, NO_STAMP, RECORD, SPREAD, STAMP
 from starling.protocol.gossip.fields import (
     BITMAP,
     BYTES,
@@ -231,12 +231,17 @@ _LAYOUTS: dict[int, Layout] = {
     29: Layout(
         Meet,
         {"member": _MEMBER, "claim": _CLAIM, "target_host": HOST, "handshake": NODE_ID},
-        added={"cluster_id": OPTIONAL_ID, "is_joining": FLAG, "is_unsharded": FLAG},
+        added={
+            "cluster_id": OPTIONAL_ID,
+            "is_joining": FLAG,
+            "is_unsharded": FLAG,
+            "spread": optional(SPREAD),
+        },
     ),
     30: Layout(
         Welcome,
         {"member": _MEMBER, "claim": _CLAIM, "seen_host": HOST, "handshake": NODE_ID},
-        added={"cluster_id": OPTIONAL_ID, "is_unsharded": FLAG},
+        added={"cluster_id": OPTIONAL_ID, "is_unsharded": FLAG, "spread": optional(SPREAD)},
     ),
     31: Layout(AddressHint, {"target_id": NODE_ID, "host": HOST}),
     120: Layout(IdCheck, {"run": U64, "host": HOST, "bus_port": PORT}),
@@ -329,7 +334,11 @@ _LAYOUTS: dict[int, Layout] = {
     101: Layout(LastWrite, {"offset": U64}),
     82: Layout(VoterListUpdate, {"voters": _VOTER_LIST}),
     83: Layout(VoterListAck, {"voters": _VOTER_LIST, "is_fenced": FLAG}),
-    84: Layout(VoterProposal, {"version": VERSION, "ballot": VERSION, "proposed": optional(_VOTER_LIST)}),
+    84: Layout(
+        VoterProposal,
+        {"version": VERSION, "ballot": VERSION, "proposed": optional(_VOTER_LIST)},
+        added={"old_list": optional(_VOTER_LIST)},
+    ),
     85: Layout(
         VoterPromise,
         {"version": VERSION, "ballot": VERSION, "is_granted": FLAG, "accepted": optional(_VOTER_LIST)},

@@ -143,7 +143,7 @@ class FirstLayout(Message):
 class MeetRefused(Message):
     """Answers a Meet whose cluster id is not the sender's. A blank node may repeat it with `cluster_id`.
 
-    It also answers a Meet whose `is_unsharded` differs from the sender's.
+    Release 2.0 also refuses a Meet whose `is_unsharded` differs from its own.
     """
 
     kind: ClassVar[str] = "meet-refused"

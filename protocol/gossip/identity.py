@@ -38,7 +38,7 @@ class IdStatus(Message):
     """What the sender knows of the member `node_id`.
 
     `claim` has only the slots that the member owns, and `record` is the in-sync record that applies to them.
-    `saved_id` and `saved_offset` are from its last Probe or Ack. `voters` is an unsharded cluster's list.
+    `saved_id` and `saved_offset` are from its last Probe or Ack. `voters` is a list of release 2.0.
     """
 
     kind: ClassVar[str] = "id-status"

@@ -22,6 +22,7 @@ from starling.protocol.gossip.autopilot_state import Record
 from starling.protocol.gossip.fields import VERSION_MAX as VERSION_MAX
 from starling.protocol.gossip.fields import UnknownFact as UnknownFact
 from starling.protocol.gossip.health import DEFAULT_PRIORITY
+from starling.protocol.spread import Spread
 from starling.protocol.values import value
 
 COUNTER_MAX = 1 << 40
@@ -258,9 +259,8 @@ class SyncRecord:
 
 @value
 class VoterList:
-    """The sorted ids of the voters. `version` counts the lists. In an unsharded cluster, `ballot` is the
-    config epoch of the primary that issued the list. In a sharded one, it is the ballot of the list's
-    proposal.
+    """The sorted ids of the voters. `version` counts the lists, and `ballot` is that of the list's
+    proposal. In an unsharded cluster of release 2.0, it is the config epoch of the primary that issued it.
     """
 
     ballot: int
@@ -321,7 +321,7 @@ class Meet(Message):
     `target_host` is the address at which the sender reached the receiver. `handshake` is an id chosen by the
     sender to match the reply, which may come from a different address. `cluster_id` is that of the sender,
     or the one that a blank sender is willing to take. `is_joining` says that the sender has yet to learn that
-    cluster's layout, and `is_unsharded` that it has cluster-unsharded.
+    cluster's layout, and `is_unsharded` that no database is in its `spread`, which release 2.0 omits.
     """
 
     kind: ClassVar[str] = "meet"
@@ -332,6 +332,7 @@ class Meet(Message):
     cluster_id: str = ""
     is_joining: bool = False
     is_unsharded: bool = False
+    spread: Spread | None = None
 
 
 @value
@@ -339,8 +340,8 @@ class Welcome(Message):
     """Accepts a Meet message (sent for CLUSTER MEET) and describes the accepting node's address, role and
     slots.
 
-    `handshake` and `cluster_id` echo the Meet. `seen_host` is the address that the Meet came from, which lets
-    a new node learn its own address.
+    `handshake`, `cluster_id` and `is_unsharded` echo the Meet. `seen_host` is the address that the Meet came
+    from, which lets a new node learn its own address. `spread` is the sender's, as in Meet.
     """
 
     kind: ClassVar[str] = "welcome"
@@ -350,6 +351,7 @@ class Welcome(Message):
     handshake: str
     cluster_id: str = ""
     is_unsharded: bool = False
+    spread: Spread | None = None
 
 
 @value
@@ -377,7 +379,7 @@ class Probe(Message):
     incarnation (a counter that only the receiver raises) at the time of marking. The receiver clears the mark
     by announcing a higher incarnation.
 
-    `health` is the sender's NodeHealth, and `indexes` its IndexState. In an unsharded cluster, `priority` is
+    `health` is the sender's NodeHealth, and `indexes` its IndexState. With whole databases, `priority` is
     its replica-priority, and `link_down` says that it is a replica without a working link to its primary.
 
     A node that fsyncs every write adds the replication position of its files as `saved_id` and
@@ -509,7 +511,7 @@ class VoteRequest(Message):
     """A replica asks for a vote in `election_epoch` to take over its primary's `slots`.
 
     `config_epoch` is the primary's config epoch. `force` marks a manual failover, in which the primary need
-    not be FAIL. In an unsharded cluster, `voters` is the list by which the candidate counts the votes.
+    not be FAIL. `voters` is the candidate's list if that is still one of release 2.0.
     """
 
     kind: ClassVar[str] = "auth-req"
@@ -628,7 +630,7 @@ class VoteRefused(Message):
 
 @value
 class VoterListUpdate(Message):
-    """Asks a member of an unsharded cluster to store this list of voters, unless it has a newer one."""
+    """Asks a member to store this list of an unsharded cluster of release 2.0, unless it has a newer one."""
 
     kind: ClassVar[str] = "voters"
     voters: VoterList

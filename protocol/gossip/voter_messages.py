@@ -1,4 +1,4 @@
-"""The messages by which a sharded cluster with cluster-write-acks changes its list of voters.
+"""The messages by which a cluster changes its list of voters.
 
 cluster/core/failover/voter_lists/voter_agreement.py has the protocol.
 """
@@ -16,12 +16,15 @@ from starling.protocol.values import value
 class VoterProposal(Message):
     """Asks the receiver to accept `proposed` as the successor of list `version`. Without `proposed`, it asks
     for the promise to accept no lower `ballot`. With ballot 0, it only has the two nodes compare their lists.
+
+    `old_list` is the list of release 2.0 that the proposal converts.
     """
 
     kind: ClassVar[str] = "voters-propose"
     version: int
     ballot: int = 0
     proposed: VoterList | None = None
+    old_list: VoterList | None = None
 
 
 @value

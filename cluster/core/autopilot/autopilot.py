@@ -18,6 +18,7 @@ from starling.cluster.core.autopilot.snapshot import Member
 from starling.cluster.core.coordination.voters import Messenger, Witnesses
 from starling.cluster.core.data.autopilot_io import AutopilotCommand, ChangeConfig, MoveEnded, NodeStatus
 from starling.cluster.core.data.saved_autopilot import SavedAutopilot
+from starling.cluster.core.failover.voter_lists.wanted import WantedVoters
 from starling.cluster.core.failover.write_acks.sync_records import SyncRecords
 from starling.cluster.core.shared.member import SharedMember
 from starling.cluster.core.state import parts
@@ -26,6 +27,7 @@ from starling.protocol.gossip.autopilot_state import NO_RECORD, Progress, Record
 from starling.protocol.gossip.messages import Vote
 from starling.protocol.gossip.shared_messages import EditRequest, StampRequest
 from starling.protocol.gossip.voter_messages import VoterState
+from starling.protocol.spread import HOME_SLOT
 from starling.protocol.values import component
 
 _FromVoter = TypeVar("_FromVoter", Vote, VoterState)
@@ -59,6 +61,7 @@ class Autopilot:
     _participant: Participant
     _drop_removed: Callable[[], None]
     _discovery: DiscoveryStatus
+    _wanted_voters: WantedVoters
 
     def __post_init__(self) -> None:
         self._me = self._members.me
@@ -256,7 +259,8 @@ class Autopilot:
     @property
     def warnings(self) -> tuple[str, ...]:
         progress = self.progress
-        return (*self._discovery.warnings, *(progress.warnings if progress is not None else ()))
+        own = *self._discovery.warnings, *filter(None, [self._wanted_voters.warning])
+        return (*own, *(progress.warnings if progress is not None else ()))
 
     @property
     def coordinator_id(self) -> str:
@@ -286,10 +290,6 @@ class Autopilot:
         """The newest record that this node, as the coordinator, knows to be agreed, or NO_RECORD."""
         return self._coordinator.polling.agreed if self._coordinator is not None else NO_RECORD
 
-    def is_record_on_majority(self) -> bool:
-        """Returns whether this node is the coordinator, and a majority of today's voters has its record."""
-        return self._coordinator is not None and self._coordinator.polling.is_on_majority()
-
     @property
     def progress(self) -> Progress | None:
         """The current coordinator's latest summary, or None without a coordinator."""
@@ -318,18 +318,31 @@ class Autopilot:
         return self._participant.leaving_replica
 
     @property
+    def leaving_id(self) -> str:
+        """The id of the member that must lose its vote before it is released or removed, or "". For another
+        shard's member, that primary's approval waits for our list.
+        """
+        progress = self.progress
+        step = progress.step if progress is not None else None
+        if step is None or step.peer_id in ("", self._me.node_id):
+            return self.leaving_replica
+        return step.node_id if step.kind in (StepKind.RELEASE, StepKind.REMOVE) else ""
+
+    @property
     def is_needed_as_voter(self) -> bool:
-        """Whether an unsharded cluster is about to make this node a voter: it is a replica, it was started in
-        place of a voter, or a voter is missing.
+        """Whether this node is about to become a voting member: it is a replica of the home shard, it was
+        started in place of a voter, or a voter is missing.
         """
         me = self._me
         voters = self._voters
         if not voters.include_replicas or voters.include_me or not self._may_be_attached():
             return False
+        if not voters.keep_their_votes:
+            return True  # This node has just joined, and does not know the voters.
+        if me.is_replica or me.owned:
+            return self._members.my_primary() is self._slot_map.owners[HOME_SLOT]
         machines = [each.machine for each in voters.peers]
-        # A node that has just joined knows neither the voters nor the shape.
-        is_short = len(machines) < max(1, self._management.config.shape.size)
-        return me.is_replica or me.machine in machines or is_short
+        return me.machine in machines or len(machines) <= self._management.config.shape.replicas
 
     def _may_be_attached(self) -> bool:
         config = self._management.config

@@ -81,10 +81,8 @@ class Observer:
             return "a slot migration has not ended"
         if self._reporter.is_importing:
             return "`starling import` has not finished"
-        return "the list of voters has yet to be converted after the upgrade" if self._is_converting() else ""
-
-    def _is_converting(self) -> bool:
-        return self._voters.unsharded_list is not None
+        is_old = self._voters.is_converting
+        return "the list of voters has yet to be converted after the upgrade" if is_old else ""
 
     def _databases(self) -> int:
         has_one = any(peer.supports(ONE_DATABASE) for peer in self._members.others)

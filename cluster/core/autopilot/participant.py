@@ -12,7 +12,6 @@ from starling.cluster.core.coordination.timing import COORDINATOR_LEASE_MS
 from starling.cluster.core.data.autopilot_io import CancelMove, DeleteData, MoveEnded, MoveSlots, NodeStatus
 from starling.cluster.core.failover.elections.manual_status import ManualFailoverStatus
 from starling.cluster.core.failover.handover.manual import ManualFailover
-from starling.cluster.core.failover.voter_lists.voter_changes import VoterChanges
 from starling.cluster.core.failover.write_acks.in_sync import InSyncSets
 from starling.cluster.core.myself.roles import Roles
 from starling.cluster.core.peers import Peer, make_node_id
@@ -31,6 +30,7 @@ class Participant:
     _env: parts.Environment
     _outbox: parts.Outbox
     _members: parts.Members
+    _voters: parts.Voters
     _slot_map: parts.SlotMap
     _local_copy: parts.LocalCopy
     _management: parts.Management
@@ -38,7 +38,6 @@ class Participant:
     _manual: ManualFailover
     _manual_status: ManualFailoverStatus
     _in_sync: InSyncSets
-    _voter_changes: VoterChanges
 
     def __post_init__(self) -> None:
         self._me = self._members.me
@@ -235,7 +234,7 @@ class Participant:
         """Approves the loss of a member once enough other replicas are in sync and, with cluster-write-acks,
         the member has left the in-sync set. The approval is withdrawn if one of the others falls behind.
 
-        In an unsharded cluster the member must also have lost its vote, since it is about to be stopped.
+        The member must also have lost its vote, since it is about to be stopped.
         """
         others = sum(each != step.node_id for each in self.in_sync())
         listed = *(self._in_sync.agreed or ()), *(self._in_sync.proposed or ())
@@ -245,5 +244,5 @@ class Participant:
             self._end("too few other replicas are in sync")
         elif step.kind is StepKind.REMOVE and step.node_id in self.status.synced_replicas:
             self._end("the node is alive")
-        elif step.node_id not in listed and self._voter_changes.has_left(step.node_id):
+        elif step.node_id not in listed and self._voters.has_left(step.node_id):
             self._result = StepResult(step.number, Outcome.DONE)

@@ -21,9 +21,7 @@ class Witnesses:
     - A step adds or removes one voter. Majorities of the old and the new set then overlap. An answer counts
       only between nodes that see the same set, so a majority knows of each change before the next one starts.
 
-    With cluster-write-acks, the record moves with the list of voters instead (voter_agreement.py).
-    The list of an unsharded cluster changes without a step, but waits for the record in the same way
-    (failover/voter_lists/voter_changes.py).
+    With a list of voters, the record moves with that list instead (voter_agreement.py).
     """
 
     _members: parts.Members
@@ -36,7 +34,7 @@ class Witnesses:
 
     def witness(self) -> Witness:
         """Returns what this node adds to its answers."""
-        # The primary of an unsharded cluster may have been elected before it was listed.
+        # Where members vote, a primary need not be listed.
         if not (self._voters.include_me or self._members.me.owned):
             return Witness()
         if self._voters.ids is not self._hashed_ids:

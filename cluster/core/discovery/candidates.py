@@ -10,7 +10,7 @@ from starling.cluster.core.discovery.seeds import Seeds
 from starling.cluster.core.effects import Address
 from starling.cluster.core.membership.addresses import is_loopback
 from starling.cluster.core.membership.bus_refusals import BusRefusals
-from starling.cluster.core.membership.standing import difference
+from starling.cluster.core.membership.standing import difference, has_same_name
 from starling.cluster.core.peers import make_node_id
 from starling.cluster.core.state import parts
 from starling.protocol.gossip.discovery import FOUNDING_NODES_MAX, FirstLayout, Hello, HelloAck, Phase
@@ -129,7 +129,7 @@ class Candidates:
         """Returns why a seed cannot found a cluster with this node, or ""."""
         ours = self._seeds.standing()
         theirs = answer.standing
-        if theirs.phase is not Phase.BLANK and theirs.cluster_name == ours.cluster_name:
+        if theirs.phase is not Phase.BLANK and has_same_name(ours, theirs):
             text = _NOT_BLANK[theirs.phase]
         else:
             text = difference(ours, theirs) or ("" if theirs.may_found else "has cluster-found no")

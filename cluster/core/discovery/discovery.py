@@ -19,8 +19,8 @@ from starling.cluster.core.membership.addresses import Addresses
 from starling.cluster.core.membership.members import Membership
 from starling.cluster.core.membership.standing import (
     address_of,
-    difference,
     fact_of,
+    has_same_name,
     has_same_seeds,
     phase_of,
     profile_of,
@@ -301,7 +301,7 @@ class Discovery:
         # sender is one of our seeds. Any other sender must also have the same seed list.
         is_ours = bool(ours.seeds_hash) and has_same_seeds(ours, theirs)
         if ours.phase is Phase.BLANK:
-            if is_ours or (is_seed and ours.cluster_name == theirs.cluster_name):
+            if is_ours or (is_seed and has_same_name(ours, theirs)):
                 self._candidates.clear()
                 self._membership.join(source, theirs.cluster_id)
         elif self._management.cluster_id and theirs.cluster_id == self._management.cluster_id:
@@ -312,8 +312,6 @@ class Discovery:
             )
             if is_unknown or ours.phase is Phase.OCCUPIED:
                 self._membership.join(source, self._management.cluster_id)
-        elif is_seed and ours.shape.is_unsharded != theirs.shape.is_unsharded:
-            self._warn(f"seed {message.seed} {difference(ours, theirs)}")
         elif self._management.cluster_id and theirs.cluster_id and (is_seed or is_ours):
             who = f"seed {message.seed}" if is_seed else f"the node at {source.host}"
             self._warn(f"{who} belongs to cluster {theirs.cluster_id}, not to {self._management.cluster_id}")

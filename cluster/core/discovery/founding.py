@@ -11,13 +11,17 @@ from dataclasses import replace
 from starling.cluster.core.discovery.layout import view_of
 from starling.cluster.core.discovery.seeds import FRESH_ROUNDS, Seeds
 from starling.cluster.core.effects import Address, ClusterEvent, ServingChanged, SlotsChanged
+from starling.cluster.core.failover.voter_lists.wanted import with_home_majority
 from starling.cluster.core.membership.standing import has_same_seeds
 from starling.cluster.core.myself.announce import Announcer
 from starling.cluster.core.myself.roles import Roles
 from starling.cluster.core.state import parts
+from starling.cluster.core.state.voters import SERIES
 from starling.protocol.gossip import slotset
+from starling.protocol.gossip.autopilot_state import SHARDS_MIN
 from starling.protocol.gossip.discovery import FirstLayout, Hello, HelloAck, Phase, Standing
 from starling.protocol.gossip.messages import VoterList
+from starling.protocol.spread import ALL_SPREAD, NONE_SPREAD
 from starling.protocol.values import component
 
 SILENCE_MIN_MS = 5000
@@ -90,17 +94,21 @@ class Founding:
     def install(self, layout: FirstLayout) -> bool:
         """Takes the members and this node's role from a layout. Returns False if it is not meant for us."""
         me = self._me
+        spread = NONE_SPREAD if len(layout.shards) == 1 else ALL_SPREAD
         view = view_of(layout) if self._management.is_blank else None
         seat = view.peers.get(me.node_id) if view is not None else None
-        if view is None or seat is None or self._settings.unsharded != (len(layout.shards) == 1):
+        if view is None or seat is None or self._settings.first_spread != spread:
             return False
         self.clear()
         self._seeds.forget_answers()
         self._management.begin_founding(layout.cluster_id, layout.seed_ids)
         self._announcer.set_host(self._settings.announce_ip or seat.host)
         self._roles.take_seat(view)
-        if self._settings.unsharded:
-            self._voters.adopt_unsharded(VoterList(1, 1, layout.shards[0]))
+        self._management.assume_spread(spread)
+        if len(layout.shards) < SHARDS_MIN:
+            home, *others = layout.shards
+            ids = with_home_majority([*home], [each for shard in others for each in shard])
+            self._voters.adopt(VoterList(0, SERIES, ids))
         if me.incarnation + 1 == seat.incarnation:
             self._announcer.raise_incarnation(claims=True)
         else:
@@ -271,7 +279,7 @@ class Founding:
 
     def _finish(self) -> None:
         self._management.end_founding()
-        shards = "one shard" if self._settings.unsharded else f"{len(self._members.primary_ids)} shards"
+        shards = "one shard" if (count := len(self._members.primary_ids)) == 1 else f"{count} shards"
         text = f"Cluster {self._management.cluster_id} is founded, with {shards}"
         self._outbox.emit(ClusterEvent("notice", text, "founded"))
         self._outbox.emit(ServingChanged())

@@ -9,7 +9,6 @@ from starling.cluster.core.peers import Peer
 from starling.cluster.core.settings import ClientEndpoint
 from starling.cluster.core.state.member_list import SharedView
 from starling.protocol.gossip import slotset
-from starling.protocol.gossip.autopilot_state import SHARDS_MIN
 from starling.protocol.gossip.capabilities import is_too_old
 from starling.protocol.gossip.discovery import FirstLayout, Profile
 from starling.protocol.gossip.messages import COUNTER_MAX
@@ -39,7 +38,7 @@ def _is_consistent(layout: FirstLayout) -> bool:
     ids = {profile.node_id for profile in layout.members}
     seated = [node_id for shard in layout.shards for node_id in shard]
     return (
-        (len(layout.shards) == 1 or len(layout.shards) >= SHARDS_MIN)
+        bool(layout.shards)
         and all(layout.shards)
         and len(ids) == len(layout.members)
         and len(set(seated)) == len(seated)

@@ -16,7 +16,7 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from starling.cluster.core.effects import DataDoubted
-from starling.cluster.core.failover.voter_lists.voter_changes import VoterChanges
+from starling.cluster.core.failover.voter_lists.old_list import OldList
 from starling.cluster.core.failover.write_acks.in_sync import InSyncSets
 from starling.cluster.core.failover.write_acks.sync_records import SyncRecords, recency
 from starling.cluster.core.myself.roles import Roles
@@ -41,7 +41,7 @@ class OldCopy:
     _slots: Slots
     _records: SyncRecords
     _in_sync: InSyncSets
-    _voter_changes: VoterChanges
+    _old_list: OldList
 
     def __post_init__(self) -> None:
         self._me = self._members.me
@@ -108,7 +108,7 @@ class OldCopy:
         if claims := [each.claim for each in answers if each.claim is not None]:
             self._resume(max(claims, key=lambda each: (each.version, each.config_epoch)))
         for each in answers:
-            self._voter_changes.adopt(each.voters)
+            self._old_list.adopt(each.voters)
             # The voters refuse a record whose version is lower than that of the last one.
             if each.record and each.record.primary_id in self._members.peers and self._is_news(each.record):
                 self._records.store(each.record)

@@ -69,7 +69,7 @@ class Witness:
             member=peer.member_fact(),
             claim=replace(peer.claim_fact(), slots=peer.claims & peer.owned),
             record=None if peer.is_replica else self._records.about(peer),
-            voters=self._voters.unsharded_list,
+            voters=self._voters.old_list,
             saved_id=peer.saved_id,
             saved_offset=peer.saved_offset,
         )

@@ -47,7 +47,7 @@ class Forgetting:
 
     def _is_needed(self, peer: Peer) -> bool:
         members, slot_map, node_id = self._members, self._slot_map, peer.node_id
-        if self._voters.include_replicas and node_id in self._voters:
+        if self._voters.must_keep(peer):
             return True
         if peer.failing:  # The voters elect a replica only in place of a primary that they know.
             return bool(peer.owned) and any(not each.failing for each in members.replicas_of(node_id))

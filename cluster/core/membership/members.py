@@ -11,7 +11,8 @@ The two nodes then exchange their views, and each gossips the new facts to the m
 whole clusters can merge. All other nodes learn of a new member by rumor.
 
 A node with a cluster id completes a handshake only with a node that has the same id, or with a blank one,
-which takes the id (docs/internals/discovery.md). Either both nodes have cluster-unsharded, or neither has.
+which takes the id (docs/internals/discovery.md). A node that has no id yet also takes the cluster's spread
+databases.
 """
 
 from __future__ import annotations
@@ -26,7 +27,6 @@ from starling.cluster.core.gossip.anti_entropy import AntiEntropy
 from starling.cluster.core.gossip.dissemination import Gossip
 from starling.cluster.core.membership.addresses import Addresses
 from starling.cluster.core.membership.bus_refusals import BusRefusals
-from starling.cluster.core.membership.standing import other_kind
 from starling.cluster.core.myself.announce import Announcer
 from starling.cluster.core.myself.roles import Roles
 from starling.cluster.core.peers import Peer, make_node_id
@@ -34,6 +34,7 @@ from starling.cluster.core.slots.ownership import Slots
 from starling.cluster.core.state import parts
 from starling.protocol.gossip.discovery import MeetRefused
 from starling.protocol.gossip.messages import ClaimFact, Meet, MemberFact, Message, Welcome, is_credible
+from starling.protocol.spread import ALL_SPREAD, NONE_SPREAD, Spread
 from starling.protocol.values import component, mutable, value
 
 HANDSHAKE_MIN_MS = 1000
@@ -45,6 +46,7 @@ complete it.
 """
 APPLICANTS_MAX = 4096
 WARNING_PERIOD_MS = 10_000
+_TOO_OLD = "it runs release 2.0, which cannot work with this node's whole and spread databases."
 
 
 @mutable
@@ -73,6 +75,12 @@ class MembershipListener:
     """Called with the id of a member that CLUSTER FORGET or RESET has removed."""
 
 
+def _spread_of(message: Meet | Welcome) -> Spread:
+    if message.spread is not None:
+        return message.spread
+    return NONE_SPREAD if message.is_unsharded else ALL_SPREAD
+
+
 @component
 class Membership:
     """Runs handshakes, and adds, updates and removes members."""
@@ -80,6 +88,7 @@ class Membership:
     _env: parts.Environment
     _outbox: parts.Outbox
     _members: parts.Members
+    _voters: parts.Voters
     _slot_map: parts.SlotMap
     _epochs: parts.Epochs
     _management: parts.Management
@@ -171,8 +180,6 @@ class Membership:
             if now_ms - peer.handshake_since_ms > timeout_ms:
                 self._members.remove(peer)
                 self._expired[peer.node_id] = _Handshake(peer, now_ms + LATE_WELCOME_MS)
-                if self._settings.unsharded and peer.port and not self.refusals.has_failed:
-                    self._warn(peer.host, peer.bus_port, "it does not answer.")
             else:
                 self._send_meet(peer)
                 self._next_meet_ms = now_ms + MEET_PERIOD_MS
@@ -188,7 +195,8 @@ class Membership:
             placeholder.node_id,
             cluster_id,
             is_joining=bool(cluster_id) and not self._members.primary_ids,
-            is_unsharded=self._settings.unsharded,
+            is_unsharded=not self._management.spread,
+            spread=self._management.spread,
         )
         self._outbox.send(placeholder, meet, reliable=True)
         if not me.host and self._env.now_ms - placeholder.handshake_since_ms >= MEET_PERIOD_MS:
@@ -224,6 +232,7 @@ class Membership:
             message.handshake,
             message.cluster_id,
             message.is_unsharded,
+            self._management.spread,
         )
         self._reply(source, announced, answer)
 
@@ -236,7 +245,7 @@ class Membership:
     def _may_join(self, message: Meet | Welcome) -> bool:
         """Returns whether a handshake with the sender keeps clusters with different ids apart."""
         theirs = message.cluster_id
-        if self._management.refuses_members or message.is_unsharded != self._settings.unsharded:
+        if self._management.refuses_members or self._is_too_old(message):
             return False
         if theirs == self._management.cluster_id:
             return True
@@ -247,16 +256,25 @@ class Membership:
         # While a cluster that was formed by hand is getting its id, only some of its members have it.
         return not (theirs and self._management.cluster_id) and self._members.get(message.sender) is not None
 
+    def _is_too_old(self, message: Meet | Welcome) -> bool:
+        """Returns whether the sender runs release 2.0, and would count other majorities or delete whole
+        databases by their keys' slots.
+        """
+        if message.spread is not None or self._management.is_blank:
+            return False
+        spread = self._management.spread
+        return _spread_of(message) != spread or (spread.has_whole and self._voters.hand_over_state)
+
     def _refuse(self, source: Address, message: Meet) -> None:
         host, port = message.member.host or source.host, message.member.bus_port
-        if message.is_unsharded != self._settings.unsharded and self._env.now_ms >= self._next_warning_ms:
+        if self._is_too_old(message) and self._env.now_ms >= self._next_warning_ms:
             self._next_warning_ms = self._env.now_ms + WARNING_PERIOD_MS
-            self._warn(host, port, f"it {other_kind(is_unsharded=message.is_unsharded)}.")
+            self._warn(host, port, _TOO_OLD)
         if not self._management.refuses_members:  # Those states pass, and the Meet is repeated.
             refusal = MeetRefused(
                 *self._outbox.header(), message.handshake,
                 self._management.cluster_id,
-                self._settings.unsharded,
+                not self._management.spread,
             )  # fmt: skip
             self._reply(source, (host, port), refusal)
 
@@ -266,8 +284,11 @@ class Membership:
         placeholder = members.peers.get(message.handshake)
         if placeholder is None or not placeholder.handshake:
             return
-        if message.is_unsharded != self._settings.unsharded:
-            self._give_up(placeholder, message)
+        is_other_kind = message.is_unsharded == bool(management.spread)
+        if is_other_kind and management.is_blank:
+            # A member of release 2.0 admits only a node that states the same.
+            management.assume_spread(NONE_SPREAD if message.is_unsharded else ALL_SPREAD)
+            self._offered_id, self._next_meet_ms = self._offered_id or message.cluster_id, self._env.now_ms
         elif not message.cluster_id and not members.primary_ids:
             members.remove(placeholder)  # The member that we meant to join has been wiped.
         elif management.is_blank and not self._offered_id:
@@ -279,8 +300,8 @@ class Membership:
         if placeholder.node_id not in self._members.peers:
             return
         self._members.remove(placeholder)
-        if answer.is_unsharded != self._settings.unsharded:
-            reason = f"it {other_kind(is_unsharded=answer.is_unsharded)}."
+        if isinstance(answer, Welcome) and self._is_too_old(answer):
+            reason = _TOO_OLD
         else:
             reason = (
                 f"its cluster id is {answer.cluster_id or 'not set'}, and ours is "
@@ -364,6 +385,8 @@ class Membership:
         if not self._members.others:
             self._tombstones.clear()  # If this node has forgotten all others, it must not remove them now.
         self._tombstones.record(fact.node_id, is_removed=False)
+        if not self._management.cluster_id:
+            self._management.assume_spread(_spread_of(message) if message.cluster_id else ALL_SPREAD)
         if message.cluster_id and self._management.is_blank:
             self._management.join(message.cluster_id)
         self._epochs.see(message.epoch)

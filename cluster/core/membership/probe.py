@@ -342,7 +342,7 @@ class Prober:
         me, saved = self._me, self._local_copy.saved_position
         return me.health, me.priority, me.link_down, saved.id, saved.offset, me.indexes
 
-    def announce_health(self, coordinator_id: str) -> None:
+    def announce_health(self, coordinator_id: str, *, to_all: bool) -> None:
         """Probes the members that choose this shard's primary, if our fitness for that is news to them."""
         members = self._members
         me = self._me
@@ -353,10 +353,8 @@ class Prober:
             self._announced = news
             primary_id = me.primary_id or me.node_id
             ids = sorted({primary_id, coordinator_id, *members.replica_index.of(primary_id)})
-            # In an unsharded cluster, spares too describe this node to Sentinel clients.
-            self.probe_all(
-                members.others if self._settings.unsharded else filter(None, map(members.get, ids))
-            )
+            # Any member may describe the home shard to Sentinel clients.
+            self.probe_all(members.others if to_all else filter(None, map(members.get, ids)))
 
     def probe_all(self, peers: Iterable[Peer]) -> None:
         for peer in peers:

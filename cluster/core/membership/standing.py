@@ -9,7 +9,7 @@ from starling.protocol.gossip.discovery import Hello, Phase, Profile, Standing
 from starling.protocol.gossip.messages import Meet, MemberFact, Message, Welcome
 
 _UNSHARDED = ":cluster-unsharded"
-"""Ends the cluster name of an unsharded node, so that the two kinds of cluster stay apart."""
+"""Ends the cluster name of an unsharded node of release 2.0."""
 
 
 def phase_of(members: parts.Members, slot_map: parts.SlotMap, management: parts.Management) -> Phase:
@@ -32,7 +32,7 @@ def standing_of(
     return Standing(
         phase_of(members, slot_map, management),
         management.cluster_id,
-        settings.cluster_name + _UNSHARDED * settings.unsharded,
+        settings.cluster_name,
         seeds_hash,
         settings.shape,
         settings.may_found,
@@ -70,18 +70,22 @@ def reply(outbox: parts.Outbox, source: Address, message: Message, answer: Messa
         outbox.send(address, answer, reliable=source.by_link)
 
 
+def has_same_name(ours: Standing, theirs: Standing) -> bool:
+    return ours.cluster_name == theirs.cluster_name.removesuffix(_UNSHARDED)
+
+
 def has_same_seeds(ours: Standing, theirs: Standing) -> bool:
     """Returns whether two nodes are configured for the same cluster: they have its name and seed list."""
-    return (ours.cluster_name, ours.seeds_hash) == (theirs.cluster_name, theirs.seeds_hash)
+    return has_same_name(ours, theirs) and ours.seeds_hash == theirs.seeds_hash
 
 
 def difference(ours: Standing, theirs: Standing) -> str:
     """Returns why two nodes cannot found a cluster together, as a predicate about the other node, or ""."""
-    if ours.shape.is_unsharded != theirs.shape.is_unsharded:
-        return other_kind(is_unsharded=theirs.shape.is_unsharded)
+    if not has_same_name(ours, theirs):
+        name = theirs.cluster_name.removesuffix(_UNSHARDED)
+        return f"has cluster-name '{name}', and this node has '{ours.cluster_name}'"
     if ours.cluster_name != theirs.cluster_name:
-        names = [each.cluster_name.removesuffix(_UNSHARDED) for each in (theirs, ours)]
-        return "has cluster-name '{}', and this node has '{}'".format(*names)
+        return "runs release 2.0, which founds a cluster of one shard in another way"
     if ours.seeds_hash != theirs.seeds_hash:
         return "has a different list of cluster-seeds"
     if ours.shape != theirs.shape:
@@ -89,16 +93,7 @@ def difference(ours: Standing, theirs: Standing) -> str:
     return ""
 
 
-def other_kind(*, is_unsharded: bool) -> str:
-    """Returns why a node that `is_unsharded` or not stays apart from this one, as a predicate about it."""
-    if is_unsharded:
-        return "has cluster-unsharded yes, and this node does not"
-    return "lacks cluster-unsharded yes, which this node has"
-
-
 def _directives(shape: Shape) -> str:
-    if shape.is_unsharded:
-        return f"cluster-replicas {shape.replicas}"
     if not shape.shards:
         return "no cluster-shards"
     return f"cluster-shards {shape.shards} with cluster-replicas {shape.replicas}"

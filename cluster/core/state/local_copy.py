@@ -88,7 +88,8 @@ class LocalCopy:
 
     # Reports
 
-    def status_reported(self, status: ReplicationStatus) -> None:
+    def status_reported(self, status: ReplicationStatus, *, shows_link: bool) -> None:
+        """With `shows_link`, the members are to learn of a broken link, for their Sentinel clients."""
         me, primary = self._me, self._members.my_primary()
         self.offset = me.replication_offset = status.offset
         self._update_age(status, primary)
@@ -103,7 +104,7 @@ class LocalCopy:
         self.saved_position = (status.fsynced or self.saved_position) if is_complete else Position()
         self.is_migrating_keys = status.is_migrating_keys
         self.status_number += 1
-        me.link_down = self._env.settings.unsharded and lacks_writes
+        me.link_down = shows_link and lacks_writes
         me.indexes = status.indexes
 
     def _update_age(self, status: ReplicationStatus, primary: Peer | None) -> None:

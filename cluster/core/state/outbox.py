@@ -82,7 +82,7 @@ class Outbox:
     def send(self, to: Peer | Address, message: Message, *, reliable: bool = False) -> None:
         """Queues a bus message for a member or an address, unless that is refused or unknown."""
         if to is self._me:
-            self.to_myself.append(message)  # In an unsharded cluster, a candidate is also a voter.
+            self.to_myself.append(message)  # A candidate or proposer may also be a voter.
             return
         if isinstance(to, Peer):
             if to.is_refused and not is_about_capabilities(message):

@@ -33,13 +33,13 @@ class State:
         self.member_keys = MemberKeys(outbox)
         self.tombstones = Tombstones(outbox)
         self.archiving = Archiving(outbox)
-        self.voters = Voters(env, outbox, members)
+        self.management = Management(env, outbox, members)
+        self.voters = Voters(env, outbox, members, self.management)
         self.slot_map = SlotMap(outbox, members, base)
         self.epochs = Epochs(outbox, me, base.current_epoch)
         self.votes = Votes(env, members, self.voters)
         self.promises = Promises(env, outbox, members, self.voters, self.votes)
         self.local_copy = LocalCopy(env, outbox, members, data)
-        self.management = Management(env, outbox, members)
 
     def _header(self) -> tuple[str, int]:
         return self.members.me.node_id, self.epochs.current

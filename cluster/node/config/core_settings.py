@@ -53,7 +53,6 @@ def update_settings(settings: Settings, options: ServerOptions, bus_port: int) -
     settings.seeds = options.cluster_seeds
     settings.cluster_name = options.cluster_name
     settings.may_found = options.cluster_found
-    settings.unsharded = options.wanted_shards() == 1
     settings.databases = options.database_count()
     settings.shards = options.wanted_shards()
     settings.replicas = options.cluster_replicas

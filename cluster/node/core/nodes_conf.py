@@ -7,7 +7,6 @@ from contextlib import suppress
 from starling.cluster.core.core import Core
 from starling.cluster.core.nodes_format import CorruptNodesConf, parse
 from starling.cluster.core.settings import Settings
-from starling.cluster.core.unsharded import OtherKindError
 from starling.cluster.node.clients.ports import StartError
 from starling.cluster.node.config.text_files import NotTextError, decode_text
 from starling.cluster.node.core.config_versions import END, RECENT_SUFFIX, newest
@@ -61,11 +60,6 @@ def load_core(world: World, log: Log, options: ServerOptions, settings: Settings
             if files.size_bytes(recent := name + RECENT_SUFFIX):
                 log("warning", f"As a last resort, copy {recent} to {name}. It may lack the latest votes.")
         raise StartError("Unrecoverable error: corrupted cluster config file.") from error
-    except OtherKindError as error:
-        raise StartError(
-            f"{name} {error}. A cluster cannot change its kind: correct the directive, or start this node in "
-            "an empty directory."
-        ) from error
     except OSError as error:
         raise StartError(f"Can't open {name} in order to acquire a lock: {error.strerror}") from error
     found = "Node configuration loaded" if text is not None else "No cluster configuration found"

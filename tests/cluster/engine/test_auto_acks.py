@@ -400,9 +400,7 @@ def test_a_drained_node_of_two_can_stop_as_soon_as_its_last_slot_has_moved():
     kept.call_ok("CLUSTER", "ADDSLOTSRANGE", "0", "16382")
     drained.call_ok("CLUSTER", "ADDSLOTS", "16383")
     kept.call_ok("CLUSTER", "MEET", drained.host, "7000")
-    cluster.until(
-        lambda: all(len(each.core.voters.sharded_list.agreed.ids) == 2 for each in cluster.hosts), 5000
-    )
+    cluster.until(lambda: all(len(each.core.voters.saved.agreed.ids) == 2 for each in cluster.hosts), 5000)
     cluster.until(lambda: all(map(cluster.is_ok, cluster.hosts)), 5000)
     kept.call_ok("CLUSTER", "SETSLOT", "16383", "IMPORTING", drained.node_id)
     drained.call_ok("CLUSTER", "SETSLOT", "16383", "MIGRATING", kept.node_id)

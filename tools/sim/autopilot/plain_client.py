@@ -76,7 +76,7 @@ class PlainClient(HistoryClient):
             process.sleep(_POLL_S)
             # Like a busy Redis, the only primary of a cluster does run them, unless it has been replaced.
             relays = (
-                each for each in state.running() if not (each.core.settings.unsharded and each.core.me.owned)
+                each for each in state.running() if each.core.management.spread or not each.core.me.owned
             )
             world = next((each.world for each in relays if each.world.is_paused), None)
             if world is None:

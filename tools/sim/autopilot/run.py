@@ -159,7 +159,7 @@ class _Run(Run[ManagedState, ManagedOutcome]):
             state.hits["rolling restart"] += 1
             # The delay counts from the FAIL, which a fast failover brings at once if there is no handover.
             is_fast = any(each.core.settings.fast_failover for each in state.running())
-            margin_ms = -300 if is_fast and not machine.core.settings.unsharded else 300
+            margin_ms = -300 if is_fast and not machine.core.voters.include_replicas else 300
             self._faults.supervisor.terminate(machine, rng.choice((50, 600, REPLACE_AFTER_MS + margin_ms)))
             convergence.wait(partial(convergence.not_ready, machine, machine.world))
         self._settle()

@@ -1,10 +1,8 @@
-"""Checks the voters and the primaries of an unsharded cluster."""
+"""Checks the voters and the home primaries of a cluster that began with one shard."""
 
 from __future__ import annotations
 
-from itertools import combinations
-
-from starling.protocol.gossip.messages import VoterList
+from starling.protocol.spread import HOME_SLOT
 from starling.tools.sim.autopilot.state import ManagedState
 from starling.tools.sim.history.machines import COPY, Machine
 
@@ -14,33 +12,19 @@ class Voting:
 
     def __init__(self, state: ManagedState) -> None:
         self._state = state
-        self._lists: dict[str, VoterList] = {}
-        """The list that each node id has stored last."""
+        self._lists: dict[int, tuple[str, ...]] = {}
+        """The voters of each version."""
         self._acknowledging_epoch = 0
         self._last_offsets: dict[tuple[object, int], int] = {}
         """By process and config epoch, a primary's offset when a later one first acknowledged a write."""
 
     def check(self, machine: Machine) -> None:
-        listed = machine.core.voters.unsharded_list
-        if listed is not None and listed is not self._lists.get(machine.node_id):
-            self._lists[machine.node_id] = listed
-            self._check_majorities()
-        if machine.core.me.owned:
+        core = machine.core
+        listed = core.voters.saved.agreed
+        if self._lists.setdefault(listed.version, listed.ids) != listed.ids:
+            self._state.violated("one-list", f"two lists of voters have the version {listed.version}")
+        if _is_home_primary(machine):
             self._check_acknowledgements(machine)
-
-    def _check_majorities(self) -> None:
-        usable = [each for each in {*self._lists.values()} if self._can_elect(each)]
-        for one, other in combinations(usable, 2):
-            if _quorum(one) + _quorum(other) <= len({*one.ids, *other.ids}):
-                versions = sorted((one.version, other.version))
-                self._state.violated(
-                    "quorum-overlap", f"the lists of voters {versions} have majorities that do not overlap"
-                )
-
-    def _can_elect(self, voters: VoterList) -> bool:
-        """A voter refuses a candidate whose list is older than its own."""
-        willing = (self._lists.get(each, voters).recency <= voters.recency for each in voters.ids)
-        return sum(willing) >= _quorum(voters)
 
     def _check_acknowledgements(self, primary: Machine) -> None:
         """An old primary may still answer the writes that it executed before its successor's first."""
@@ -49,7 +33,7 @@ class Voting:
         if epoch > self._acknowledging_epoch and acknowledged >= 0:
             self._acknowledging_epoch = epoch
             for other in (*state.machines(), *state.machines(COPY)):
-                if other is not primary and other.world.alive and other.core.me.owned:
+                if other is not primary and other.world.alive and _is_home_primary(other):
                     reign = other.world, other.core.me.config_epoch
                     self._last_offsets.setdefault(reign, other.node.replication.offset)
         elif epoch < self._acknowledging_epoch and acknowledged > self._last_offsets.get(
@@ -60,5 +44,5 @@ class Voting:
             )
 
 
-def _quorum(voters: VoterList) -> int:
-    return len(voters.ids) // 2 + 1
+def _is_home_primary(machine: Machine) -> bool:
+    return machine.core.owners[HOME_SLOT] is machine.core.me

@@ -305,7 +305,7 @@ class Candidate:
             primary.config_epoch,
             primary.owned,
             self._manual.can_start,
-            self._voters.unsharded_list,
+            self._voters.old_list,
         )
         for voter in self._request.next_round(skip=self._voters.settled(self._voted_out())):
             # Voters marked FAIL are usually dead, so they are asked only from the second round on.
@@ -372,7 +372,7 @@ class Candidate:
 
         With cluster-write-acks the primary is not asked. Its vote would stop it from updating its list of
         in-sync replicas, so it would need a re-election if this one failed. It is asked all the same if no
-        majority is possible without it. So is the primary of an unsharded cluster, which could otherwise
+        majority is possible without it. So is a primary whose replicas vote, because they could otherwise
         spare no other voter.
         """
         return self._manual.can_start and self._voters.primary_may_vote()
@@ -424,7 +424,8 @@ class Candidate:
         if self._eligibility.is_data_unfit() or not self._eligibility.may_win(record):
             return
         if self._voters.is_majority(votes):
-            if self._voters.hand_over_state and primary.owned and not self._voters.include_me:
+            takes_vote = self._voters.hand_over_state and not self._voters.include_replicas
+            if takes_vote and primary.owned and not self._voters.include_me:
                 self._machine.apply(AWAIT_LISTING)
                 self._request.postpone(LISTING_WAIT_MS)
                 self._agreement.ask_for_vote_of(primary.node_id)

@@ -26,7 +26,7 @@ from starling.cluster.core.failover.elections.crashes import Crashes
 from starling.cluster.core.failover.write_acks.sync_records import SyncRecords
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import parts
-from starling.protocol.gossip.messages import InSync, Vote, VoteRefused, VoteRequest, VoterListUpdate
+from starling.protocol.gossip.messages import InSync, Vote, VoteRefused, VoteRequest
 from starling.protocol.values import component
 
 VOTES_KEPT = 4096
@@ -89,9 +89,6 @@ class Voter:
     def receive_request(self, source: Peer, message: VoteRequest) -> None:
         """Handles a candidate's request for a failover vote, and sends the vote if it is granted."""
         if not self._voters.include_me:
-            return
-        if (listed := self._voters.newer_than(message.voters)) is not None:
-            self._outbox.answer(source, VoterListUpdate(*self._outbox.header(), listed))
             return
         epoch = message.election_epoch
         self._remember_votes()

@@ -10,7 +10,7 @@ A primary that is shutting down or sick asks its best replica to start the defau
 the request, so a lost, duplicated or late request affects only when the replica takes over, and never loses
 data.
 
-In an unsharded cluster, any member may send the primary the same request, to make it choose a replica. Some
+Any member may send the owner of slot 0 the same request, to make it choose a replica. Some
 clients send SENTINEL FAILOVER to all nodes at once, and only the primary can turn that into one failover.
 """
 
@@ -152,7 +152,7 @@ class ManualFailover:
         return is_silent, replica.node_id == node_id and now_ms < at_ms + AVOID_MS, preference(replica)
 
     def plan(self) -> None:
-        """Starts a failover to the best replica, on any node of an unsharded cluster. Raises
+        """Starts a failover to the best replica, of the home shard, on any node. Raises
         CommandRefused.
         """
         slot_map, members = self._slot_map, self._members
@@ -189,7 +189,7 @@ class ManualFailover:
     def receive_take_over_request(self, source: Peer, message: TakeOverRequest) -> None:
         me = self._me
         # A request from before this node's promotion was meant for its predecessor.
-        if self._voters.include_replicas and me.owned and message.epoch >= me.config_epoch:
+        if self._slot_map.owners[0] is me and message.epoch >= me.config_epoch:
             try:
                 self.plan()
             except CommandRefused as refusal:

@@ -1,4 +1,4 @@
-"""Keeps the list of a sharded cluster's voters equal to the slot owners, for cluster-write-acks.
+"""Agrees on each list of voters. wanted.py says who should be on it.
 
 If votes moved with slots and roles, two nodes with different views could count majorities that have no voter
 in common. So there is one rule: **a vote moves only when a majority of the voters hands it over.**
@@ -15,7 +15,8 @@ in common. So there is one rule: **a vote moves only when a majority of the vote
 - An election's winner waits up to 300 ms to be listed. The failover would otherwise look complete while one
   more failure still cost the majority.
 
-An empty list means that the slot owners vote as such.
+An empty list means that the slot owners vote as such. The first list is chosen by them, unless it comes from
+the founding or converts a list of release 2.0 (old_list.py).
 
 See docs/internals/write-acks.md.
 """
@@ -26,12 +27,16 @@ from collections.abc import Callable, Collection
 from dataclasses import field, replace
 
 from starling.cluster.core.effects import ClusterEvent
+from starling.cluster.core.failover.voter_lists.old_list import OldList
 from starling.cluster.core.failover.voter_lists.voter_state import VoterStates
+from starling.cluster.core.failover.voter_lists.wanted import WantedVoters
 from starling.cluster.core.gossip.round_trip import RoundTrip
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.quorum import REPEAT_MS
 from starling.cluster.core.state import parts
-from starling.cluster.core.state.voters import NO_LIST, SavedVoterList
+from starling.cluster.core.state.voters import NO_LIST, SERIES, SavedVoterList
+from starling.protocol.gossip.autopilot_state import SHARDS_MIN
+from starling.protocol.gossip.capabilities import GROWTH
 from starling.protocol.gossip.messages import COUNTER_MAX, EPOCH_STEP_MAX, VERSION_MAX, VoterList
 from starling.protocol.gossip.voter_messages import VoterPromise, VoterProposal, VoterState
 from starling.protocol.values import component, mutable
@@ -41,7 +46,6 @@ DELAY_MS = 20
 """The minimum delay before a node proposes a list that adds or removes itself. It lets all the claims of one
 slot move arrive first.
 """
-_SERIES = 1 << 32
 
 
 @mutable
@@ -64,10 +68,11 @@ class VoterAgreement:
     _outbox: parts.Outbox
     _members: parts.Members
     _voters: parts.Voters
-    _slot_map: parts.SlotMap
     _epochs: parts.Epochs
     _management: parts.Management
     _states: VoterStates
+    _wanted: WantedVoters
+    _old_list: OldList
     _round_trip: RoundTrip
     _voters_changed: Callable[[], None]
 
@@ -89,7 +94,7 @@ class VoterAgreement:
         return self._voters.counts(version)
 
     def _compare(self, peer: Peer) -> None:
-        version = self._voters.sharded_list.agreed.version
+        version = self._voters.saved.agreed.version
         self._outbox.answer(peer, VoterProposal(*self._outbox.header(), version))
 
     def note_override(self) -> None:
@@ -103,28 +108,49 @@ class VoterAgreement:
         self._adopt(VoterList(0, self._new_series(), ()))
         self._spread()
 
+    def drop_unreachable(self) -> None:
+        """Gives up the voters that do not answer, without agreement, for CLUSTER FAILOVER TAKEOVER. This node
+        must have just taken a new config epoch.
+        """
+        me, old = self._me, self._voters.old_list
+        ids = tuple(sorted({me.node_id, *self._voters.ids} - self._voters.failing_ids))
+        self._outbox.trace("warning", "Giving up the voters that are not reachable (user request).")
+        if old is not None and not self._voters.are_changing:
+            self._old_list.adopt(VoterList(max(me.config_epoch, old.ballot), old.version + 1, ids))
+            for peer in self._members.others:
+                self._old_list.send(peer)
+        else:
+            self._adopt(VoterList(0, self._new_series(), ids))
+            self._spread()
+
+    def old_list_changed(self) -> None:
+        """Ends our round, because answers under two lists make no majority of either."""
+        self._round = None
+
     def _new_series(self) -> int:
         """Returns the version for a list that does not follow from an agreed one.
 
         The version is random, so that two such lists differ. It also grows with the epoch, so that it exceeds
         that of any earlier list, even one that this node has never seen.
         """
-        last = max(self._voters.sharded_list.agreed.version // _SERIES, min(self._epochs.current, 1 << 28))
-        return (last + 1) * _SERIES + self._env.rng.randrange(_SERIES // 2)
+        last = max(self._voters.saved.agreed.version // SERIES, min(self._epochs.current, 1 << 28))
+        return (last + 1) * SERIES + self._env.rng.randrange(SERIES // 2)
 
     def reset(self) -> None:
         """Forgets the list, because this node has left its cluster."""
-        if self._voters.sharded_list != SavedVoterList():
+        if self._voters.saved != SavedVoterList() or self._voters.is_converting:
             self._adopt(NO_LIST)
 
     def _adopt(self, voters: VoterList) -> None:
-        self._voters.adopt_sharded(voters)
+        self._voters.adopt(voters)
         self._epochs.voters_changed()
         self._round = self._due_ms = None
         self._highest_ballot = self._refusals = 0
         if voters.ids:
             text = f"The voters are now {', '.join(voters.ids)}"
-            self._outbox.emit(ClusterEvent("verbose", text, "voters", voters=voters.ids))
+            # A change of primaries is logged anyway.
+            level = "notice" if self._voters.include_replicas else "verbose"
+            self._outbox.emit(ClusterEvent(level, text, "voters", voters=voters.ids))
         self._voters_changed()
 
     def _spread(self) -> None:
@@ -136,7 +162,7 @@ class VoterAgreement:
     def receive_state(self, source: Peer, message: VoterState) -> None:
         round_ = self._round
         self._states.merge_view(source, message)
-        version = self._voters.sharded_list.agreed.version
+        version = self._voters.saved.agreed.version
         if message.voters.version > version and self._is_credible(message.voters):
             self._states.merge_promises(message)
             self._adopt(message.voters)
@@ -154,27 +180,29 @@ class VoterAgreement:
 
     def _is_credible(self, voters: VoterList) -> bool:
         """Keeps a bogus message from exhausting the versions, or from leaving the cluster without voters."""
-        version = self._voters.sharded_list.agreed.version
-        if self._settings.unsharded or not version < voters.version <= max(
-            VERSION_MAX // 2, version + 2 * _SERIES
-        ):
+        version = self._voters.saved.agreed.version
+        if not version < voters.version <= max(VERSION_MAX // 2, version + 2 * SERIES):
             return False
         return not voters.ids or any(each in self._members.peers for each in voters.ids)
 
     # The acceptor
 
     def receive_proposal(self, source: Peer, message: VoterProposal) -> None:
-        saved = self._voters.sharded_list
+        saved = self._voters.saved
+        highest = max(COUNTER_MAX, saved.ballot + EPOCH_STEP_MAX)
         if message.version > saved.agreed.version:
             self._compare(source)
         elif message.version < saved.agreed.version:
             self._outbox.answer(source, self._states.own())
-        elif not 0 < message.ballot <= max(COUNTER_MAX, saved.ballot + EPOCH_STEP_MAX):
-            return
-        elif message.proposed is None or message.ballot < saved.ballot:
+        elif 0 < message.ballot <= highest and self._old_list.admits(source, message.old_list):
+            self._answer(source, message)
+
+    def _answer(self, source: Peer, message: VoterProposal) -> None:
+        saved = self._voters.saved
+        if message.proposed is None or message.ballot < saved.ballot:
             if message.ballot > saved.ballot:
                 self._promise(source, message.ballot)
-                saved = self._voters.sharded_list
+                saved = self._voters.saved
             is_granted = (message.ballot, source.node_id) == (saved.ballot, self._promised_to)
             header = *self._outbox.header(), message.version
             self._outbox.answer(source, VoterPromise(*header, saved.ballot, is_granted, saved.accepted))
@@ -198,26 +226,33 @@ class VoterAgreement:
         if primary_id != self._replaced_id:
             self._replaced_id, self._due_ms = primary_id, None
 
-    def _wanted(self) -> tuple[str, ...]:
+    def _wanted_ids(self) -> tuple[str, ...]:
         if self._replaced_id:
             return tuple(sorted({self._me.node_id, *self._members.primary_ids} - {self._replaced_id}))
-        # Unassigned slots suggest that our view lacks an owner.
-        is_partial = not self._members.primary_ids or (
-            self._slot_map.uncovered and self._settings.require_full_coverage
-        )
-        return self._voters.sharded_list.agreed.ids if is_partial else self._members.primary_ids
+        return self._wanted.ids()
 
     def _must_propose(self) -> bool:
-        saved = self._voters.sharded_list
-        if saved.accepted is not None:
-            return True
-        if saved.agreed.ids:
-            is_concerned = bool(self._me.owned or self._replaced_id or self._voters.include_me)
-        else:
-            is_concerned = bool(self._settings.write_acks and self._members.others) and not (
-                self._settings.unsharded or self._management.is_founding
-            )
-        return is_concerned and self._wanted() != saved.agreed.ids
+        return self._voters.are_changing or (
+            self._is_concerned() and self._wanted_ids() != self._voters.saved.agreed.ids
+        )
+
+    def _is_concerned(self) -> bool:
+        voters, management = self._voters, self._management
+        if management.is_founding:
+            return False
+        if voters.is_converting:
+            return self._wanted.is_home_primary() and not self._wanted.conversion_waits_for()
+        if voters.hand_over_state and voters.include_replicas and not self._replaced_id:
+            return self._wanted.is_home_primary()
+        if voters.hand_over_state:
+            return bool(self._me.owned or self._replaced_id or voters.include_me)
+        if management.spread.has_whole:
+            return bool(voters.saved.agreed.version)  # Otherwise this node has yet to learn the list.
+        shards = management.config.shape.shards
+        needs_list = self._settings.write_acks or (
+            shards and (shards < SHARDS_MIN or voters.include_replicas)
+        )
+        return bool(needs_list and self._members.others)
 
     def _round_ms(self) -> int:
         """Returns how long a proposer needs to have its list accepted and spread. If the others waited less,
@@ -226,10 +261,14 @@ class VoterAgreement:
         return int(3 * self._round_trip.smoothed_ms) + self._outbox.disk_allowance_ms
 
     def _delay_ms(self) -> int:
-        """Staggers the proposers. The node whose own vote is to move goes first."""
+        """Staggers the proposers. The home primary goes first, or else the node whose own vote is to move."""
         if self._replaced_id:
             return 0
-        if self._voters.include_me != bool(self._me.owned):
+        if self._voters.include_replicas:
+            is_first = self._wanted.is_home_primary()
+        else:
+            is_first = self._voters.include_me != bool(self._me.owned)
+        if is_first:
             return self._env.rng.randint(DELAY_MS, 2 * DELAY_MS)
         rank = self._members.primary_index(self._me.node_id)
         if rank is None:
@@ -256,13 +295,13 @@ class VoterAgreement:
         if not self._must_propose():
             self._round = self._due_ms = None
             return
-        if not self._voters.stated_version:
+        if not (self._voters.stated_version or self._voters.is_converting):
             self._voters.await_list(is_due=True)
         self._due_ms = self._due_ms or now_ms + self._delay_ms()
         if now_ms < self._due_ms:
             return
         if self._round is None or now_ms >= self._round.ends_ms:
-            ballot = max(self._voters.sharded_list.ballot, self._highest_ballot) + 1
+            ballot = max(self._voters.saved.ballot, self._highest_ballot) + 1
             self._round = _Round(ballot, now_ms + self._settings.election_ms + self._outbox.disk_allowance_ms)
             self._promise(self._me, ballot)
         self._send(self._round)
@@ -273,11 +312,14 @@ class VoterAgreement:
         absent = {*voters.failing_ids}
         if self._is_overridden and self._settings.acks_alone and voters.needs_every_vote():
             # In a cluster this small, a takeover is the only way to replace a dead primary.
-            absent |= {*voters.ids}.difference(self._members.primary_ids)
+            absent |= {*voters.ids}.difference(voters.entitled_ids())
         if 2 * len(absent) < len(voters.ids):
-            self._is_overridden &= voters.ids != self._members.primary_ids
-        elif 2 * len(self._members.failing_primaries) < len(self._members.primary_ids):
-            lost = absent.difference(self._members.primary_ids, self._management.removed)
+            self._is_overridden = self._is_overridden and voters.lag_behind_owners()
+            return
+        # A primary whose replicas vote is no majority by itself.
+        entitled = voters.entitled_ids()
+        if 2 * len(self._members.failing.keys() & entitled) < len(entitled):
+            lost = absent.difference(entitled, self._management.removed)
             if any(self._is_overridden or each not in self._members.peers for each in lost):
                 self._suspend()
 
@@ -285,22 +327,26 @@ class VoterAgreement:
         self._due_ms = self._env.now_ms + round_.repeat_ms
         round_.repeat_ms = min(2 * round_.repeat_ms, REPEAT_MAX_MS)
         if round_.proposed is None:
-            ids = {*self._voters.ids, *self._wanted()} - round_.promised.keys()
+            ids = {*self._voters.ids, *self._wanted_ids()} - round_.promised.keys()
         else:
             ids = {*self._voters.ids} - round_.accepted.keys()
-        header = *self._outbox.header(), self._voters.sharded_list.agreed.version
+        header = *self._outbox.header(), self._voters.saved.agreed.version
         # Always ask ourselves too. Our answer triggers a recount, and fewer answers may be needed by now.
         for peer in map(self._members.peers.get, sorted({*ids, self._me.node_id})):
             if peer is not None:
-                self._outbox.send(peer, VoterProposal(*header, round_.ballot, round_.proposed))
+                self._outbox.send(
+                    peer, VoterProposal(*header, round_.ballot, round_.proposed, self._voters.old_list)
+                )
 
     def receive_promise(self, source: Peer, message: VoterPromise) -> None:
         now_ms = self._env.now_ms
         round_ = self._round
         if (
             round_ is None
-            or message.version != self._voters.sharded_list.agreed.version
+            or message.version != self._voters.saved.agreed.version
             or message.ballot < round_.ballot
+            # A node of 2.0 promises, but would never accept.
+            or (self._voters.is_converting and not source.supports(GROWTH))
         ):
             return
         if message.ballot > round_.ballot:
@@ -321,7 +367,7 @@ class VoterAgreement:
         """Returns the list to propose, or None while too few of its members have answered for a majority."""
         if accepted := [each for each in round_.promised.values() if each is not None]:
             return max(accepted, key=lambda each: each.ballot)  # It may have been chosen already.
-        wanted, agreed = self._wanted(), self._voters.sharded_list.agreed
+        wanted, agreed = self._wanted_ids(), self._voters.saved.agreed
         if 2 * len(round_.promised.keys() & wanted) <= len(wanted):
             return None
         return VoterList(0, agreed.version + 1 if agreed.ids else self._new_series(), wanted)

@@ -1,4 +1,4 @@
-"""Passes on what the voters know and have promised, when a sharded cluster changes its list of voters."""
+"""Passes on what the voters know and have promised, when the cluster changes its list of voters."""
 
 from __future__ import annotations
 
@@ -38,9 +38,9 @@ class VoterStates:
         }
         return VoterState(
             *self._outbox.header(),
-            self._voters.sharded_list.agreed,
+            self._voters.saved.agreed,
             accepted_ballot,
-            self._epochs.last_vote,
+            max(self._epochs.last_vote, self._voters.last_epoch_of_former_voters()),
             tuple(peer.member_fact() for peer in peers),
             # The owners come first, so that no slot seems to be without one.
             tuple(peer.claim_fact() for peer in sorted(peers, key=lambda peer: not peer.owned)),

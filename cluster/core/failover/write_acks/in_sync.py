@@ -88,13 +88,6 @@ class InSyncSets:
             self.proposed != self.agreed or self._record.has_replica_lease != self._agreed_replica_lease
         )
 
-    def is_on_majority(self) -> bool:
-        """Returns whether a majority of today's voters has our record, if cluster-write-acks needs one."""
-        if self._record is None:
-            return not self._env.settings.write_acks
-        stored_by = dict.fromkeys((self._me.node_id, *self._request.answers), ())
-        return not self.is_proposing() and self._voters.is_majority(stored_by)
-
     def _propose(self, members: tuple[str, ...]) -> None:
         me = self._me
         if self._record is None:
@@ -183,7 +176,10 @@ class InSyncSets:
             may_skip_lease=self._old_leases_ended or self._is_sole
         ):
             stored_by[self._me.node_id] = ()
-        if self._record is None or not voters.is_majority(dict.fromkeys(stored_by.keys() - replaced, ())):
+        is_enough = voters.is_majority(dict.fromkeys(stored_by.keys() - replaced, ())) or (
+            self._me.node_id in stored_by and voters.need_my_vote()
+        )
+        if self._record is None or not is_enough:
             return
         self._agreed_replica_lease, self._old_leases_ended = self._record.has_replica_lease, True
         self._lease.follow(self._record, is_agreed=True)

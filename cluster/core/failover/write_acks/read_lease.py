@@ -160,7 +160,7 @@ class ReadLease:
         self._update()
 
     def promises_handed_over(self) -> None:
-        """Keeps the current voter lease, because a sharded cluster's new voters inherit its promises. Only
+        """Keeps the current voter lease, because the new voters inherit its promises. Only
         new promises can extend it.
         """
         self._handed_over_ms, self._by_voters = self._voter_lease_ms, {}
@@ -168,8 +168,12 @@ class ReadLease:
 
     def ends_ms(self) -> int:
         """Returns the time until which this primary may serve reads."""
-        is_sole_voter = self._voters.ids == (self._me.node_id,) and not self._voters.are_changing
-        return self._env.now_ms + self._settings.node_timeout_ms if is_sole_voter else self._ends_ms
+        voters, now_ms = self._voters, self._env.now_ms
+        is_sole_voter = voters.ids == (self._me.node_id,) and not voters.are_changing
+        # No successor can be elected without our vote, so we need no promise until we give it.
+        if is_sole_voter or (voters.need_my_vote() and not self._records.has_voted_against(self._me)):
+            return now_ms + self._settings.node_timeout_ms
+        return self._ends_ms
 
     def _update(self) -> None:
         ends = [self._replica_promise(each).after(7) for each in self._needed_replicas]

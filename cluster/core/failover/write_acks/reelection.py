@@ -131,7 +131,7 @@ class Reelection:
                 self._count(me)
         request = VoteRequest(
             *self._outbox.header(), self._epoch, self._me.config_epoch, self._me.owned, force=True,
-            voters=self._voters.unsharded_list,
+            voters=self._voters.old_list,
         )  # fmt: skip
         # Without a list of voters, our vote may have passed to a successor.
         myself = () if self._voters.keep_their_votes else (self._me.node_id,)

@@ -34,7 +34,6 @@ from starling.cluster.core.failover.write_acks.lost_disks import replacement_of
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import parts
 from starling.cluster.core.state.granted_votes import GrantedVotes
-from starling.cluster.core.state.voters import NO_LIST
 from starling.protocol.gossip.messages import (
     ElectionEnded,
     InSync,
@@ -77,7 +76,6 @@ class SyncRecords:
         self._forwarded = None
         self._me.voted_epoch = self._me.granted_epoch = 0
         self._votes.restore({}, GrantedVotes())
-        self._voters.adopt_unsharded(NO_LIST)
         self._promises.reset()
 
     def about(self, primary: Peer) -> SyncRecord | None:

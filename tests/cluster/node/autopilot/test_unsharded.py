@@ -1,8 +1,5 @@
 """Tests for the autopilot and the admin commands of an unsharded cluster, on simulated nodes."""
 
-from dataclasses import replace
-from itertools import pairwise
-
 import pytest
 
 from starling.protocol.resp.types import ErrorReply
@@ -15,14 +12,12 @@ from tests.support.managed import id_of
 pytestmark = pytest.mark.slow
 
 
-def test_three_voters_become_five_and_three_again_one_at_a_time():
+def test_three_voters_become_five_and_three_again():
     cluster = stable(5)
-    lists = [{*cluster.voters()}]
 
     def has_voters(count):
         voters = {*cluster.voters()}
         assert all(each.node.core.me.is_replica or each is cluster.primary for each in voters)
-        lists.append(voters)
         return len(voters) == count
 
     for replicas in (4, 2):
@@ -30,7 +25,6 @@ def test_three_voters_become_five_and_three_again_one_at_a_time():
         cluster.until(lambda: has_voters(replicas + 1), 10_000)  # noqa: B023
         until_stable(cluster)
         cluster.write()
-    assert all(len(before ^ after) <= 1 for before, after in pairwise(lists))
 
 
 def test_a_drained_primary_loses_its_vote_before_it_may_be_stopped():
@@ -54,22 +48,13 @@ def test_a_drain_waits_for_a_spare():
     assert {*cluster.voters()} == {*cluster.hosts}
 
 
-def test_the_voters_do_not_change_until_a_majority_has_the_autopilots_record(monkeypatch):
+def test_a_new_voter_gets_the_autopilots_record_with_the_list():
     cluster = stable(4)
     (spare,) = {*cluster.hosts} - {*cluster.voters()}
     assert spare.call("CLUSTER", "AUTOPILOT", "PAUSE") == b"OK"
-    with monkeypatch.context() as patch:
-        for host in cluster.replicas:
-            reporter = host.node.core.autopilot._reporter
-            patch.setattr(
-                reporter, "_condition", lambda get=reporter._condition: replace(get(), stored_term=0)
-            )
-        cluster.run(1100)
-        assert spare.call("CLUSTER", "REPLICATE", id_of(cluster.primary)) == b"OK"
-        cluster.until(lambda: spare.node.server.replica_side.link_up, 3000)
-        cluster.run(500)
-        assert spare not in cluster.voters()
-    cluster.until(lambda: spare in cluster.voters(), 3000)
+    assert spare.call("CLUSTER", "REPLICATE", id_of(cluster.primary)) == b"OK"
+    cluster.until(lambda: spare.node.core.voters.include_me, 3000)
+    assert spare.node.core.autopilot.record.config.is_paused
 
 
 @pytest.mark.parametrize(

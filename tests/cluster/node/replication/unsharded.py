@@ -22,7 +22,7 @@ class Unsharded(Shard):
             "repl_diskless_sync_delay": "0",
         }
         Cluster.__init__(self, seed, count, **defaults | settings)
-        self.until(lambda: all(host.node.core.is_ok for host in self.hosts), 10_000)
+        self.until(lambda: all(host.core.is_ok and host.core.owners[0] for host in self.hosts), 10_000)
         self.primary = self.owner()
         self.replicas = [host for host in self.hosts if host.node.core.me.is_replica]
         self.replica = self.replicas[0]

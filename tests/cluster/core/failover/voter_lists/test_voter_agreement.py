@@ -48,7 +48,7 @@ def assert_kept(cluster, values):
 
 def wait_for_voters(cluster, hosts):
     wanted = tuple(sorted(map(id_of, hosts)))
-    lists = lambda: [host.node.core.voters.sharded_list for host in cluster.alive()]  # noqa: E731
+    lists = lambda: [host.node.core.voters.saved for host in cluster.alive()]  # noqa: E731
     cluster.until(lambda: all(each.agreed.ids == wanted and not each.accepted for each in lists()), 30_000)
 
 
@@ -149,7 +149,7 @@ def test_each_primary_can_die_as_soon_as_the_last_is_replaced(fast_failover):
 def test_a_change_is_completed_after_a_power_cut(victims):
     cluster = cluster_of(**AOF)
     cluster.send(cluster.replica.host, "CLUSTER", "FAILOVER", "FORCE")
-    cluster.until(lambda: cluster.hosts[1].node.core.voters.sharded_list.accepted is not None, 2000)
+    cluster.until(lambda: cluster.hosts[1].node.core.voters.saved.accepted is not None, 2000)
     hosts = {"proposer": [cluster.replica], "voters": cluster.hosts[:3], "all": cluster.hosts}[victims]
     power_off(hosts, cluster.simulation.random)
     cluster.run(2000)
@@ -228,10 +228,10 @@ def test_taking_the_slots_of_most_voters_revives_the_cluster(wait_ms):
 
 def test_a_takeover_keeps_a_list_that_has_its_majority():
     cluster = cluster_of()
-    version = cluster.replica.node.core.voters.sharded_list.agreed.version
+    version = cluster.replica.node.core.voters.saved.agreed.version
     assert cluster.replica.call("CLUSTER", "FAILOVER", "TAKEOVER") == b"OK"
     wait_for_voters(cluster, cluster.hosts[1:4])
-    assert cluster.replica.node.core.voters.sharded_list.agreed.version == version + 1
+    assert cluster.replica.node.core.voters.saved.agreed.version == version + 1
 
 
 def test_a_cluster_has_a_list_only_once_it_uses_write_acks():

@@ -2,8 +2,7 @@
 
 import pytest
 
-from starling.cluster.core.failover.voter_lists.voter_changes import VoterChanges
-from starling.protocol.gossip.messages import VoterList
+from starling.cluster.core.failover.voter_lists.wanted import WantedVoters
 from starling.protocol.resp.types import OK, ErrorReply
 from starling.tools.sim.nodes.network import Conditions
 from starling.tools.sim.nodes.world import SimDisk
@@ -107,15 +106,15 @@ def test_a_restarted_primary_without_data_hands_over_although_one_node_is_down()
 
 def test_all_nodes_restart_at_once():
     cluster = running(**AOF)
-    before = cluster.primary.node.core.voters.unsharded_list
+    before = cluster.primary.node.core.voters.saved.agreed
     cluster.restart(*cluster.hosts)
-    assert all(host.node.core.voters.unsharded_list == before for host in cluster.hosts)
+    assert all(host.node.core.voters.saved.agreed == before for host in cluster.hosts)
     cluster.settle()
     cluster.write()
     cluster.assert_nothing_lost()
 
 
-def test_every_member_is_replaced_in_turn_by_one_voter_at_a_time():
+def test_every_member_is_replaced_in_turn():
     cluster = running()
     for _ in range(4):
         victim = cluster.owner()
@@ -124,8 +123,6 @@ def test_every_member_is_replaced_in_turn_by_one_voter_at_a_time():
         victim.disk = SimDisk()
         victim.start()
         cluster.until(lambda: {*cluster.voters()} == {*cluster.hosts}, 30_000)
-        lists = [{*entry.event.voters} for entry in events(cluster, "voters")][-2:]
-        assert len(lists[0] ^ lists[1]) <= 1
         cluster.settle()
         cluster.run(1500)
     cluster.assert_nothing_lost()
@@ -145,24 +142,10 @@ def test_a_replica_that_is_elected_before_it_is_listed_lists_itself(monkeypatch)
     cluster = running(4)
     (spare,) = (host for host in cluster.hosts if host not in cluster.voters())
     with monkeypatch.context() as frozen:
-        frozen.setattr(VoterChanges, "_wanted", lambda _self, ids: ids)
+        frozen.setattr(WantedVoters, "ids", lambda self: self._voters.ids)
         cluster.replica.crash()
         core = cluster.primary.node.core
         cluster.until(lambda: spare.node.core.me.node_id in (core.agreed_in_sync or ()), 20_000)
         assert spare.call("CLUSTER", "FAILOVER", "FORCE") == OK
         cluster.until(lambda: spare.node.core.me.owned, 5000)
     cluster.until(lambda: spare.node.core.voters.include_me, 20_000)
-
-
-def test_a_voter_refuses_a_candidate_with_an_older_list_and_sends_its_own():
-    cluster = running()
-    cluster.primary.world.pause()
-    candidate, voter = (host.node.core for host in cluster.replicas)
-    known = voter.voters.unsharded_list
-    # In this list, the candidate and the voter are no majority.
-    newer = VoterList(known.ballot, known.version + 1, tuple(sorted((*known.ids, "f" * 40))))
-    voter.voters.adopt_unsharded(newer)
-    assert cluster.replica.call("CLUSTER", "FAILOVER", "FORCE") == b"OK"
-    cluster.run(1000)
-    assert candidate.voters.unsharded_list == newer
-    assert candidate.me.is_replica

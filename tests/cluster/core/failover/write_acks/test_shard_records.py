@@ -42,7 +42,7 @@ def adopt(core: Core, *records: bus.SyncRecord, version: int = VERSION) -> None:
     voters = bus.VoterList(0, version, core.members.primary_ids)
     epoch = max((each.vote_fence for each in records), default=0)
     deliver(core, 2, VoterState(node_id(2), epoch, voters, 0, epoch, (), (), (), records, (), (), 0, None))
-    assert core.voters.sharded_list.agreed == voters
+    assert core.voters.saved.agreed == voters
 
 
 def announce(core: Core, number: int, epoch: int, *, of: int = 0) -> None:

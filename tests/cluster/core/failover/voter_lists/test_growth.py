@@ -1,0 +1,108 @@
+"""Tests of who votes while a cluster grows and shrinks, on simulated nodes."""
+
+import pytest
+
+from starling.protocol.resp.types import OK, ErrorReply
+from tests.cluster.node.replication.shard import KEY
+from tests.cluster.node.replication.unsharded import running
+from tests.support.managed import wait_stable
+
+pytestmark = pytest.mark.slow
+
+
+def scale(cluster, shards, replicas):
+    wait_stable(cluster)
+    spread = ("SPREAD", "all") if shards > 1 else ()
+    shape = "SHARDS", str(shards), "REPLICAS", str(replicas), *spread
+    assert cluster.owner().call("CLUSTER", "SHAPE", "SET", *shape) == OK
+    cluster.until(lambda: len(cluster.owner().core.members.primary_ids) == shards, 120_000)
+    cluster.run(1500)
+    wait_stable(cluster)
+
+
+def home_shard(cluster):
+    home = cluster.owner()
+    return {home, *(each for each in cluster.alive() if each.core.me.primary_id == home.node_id)}
+
+
+def primaries(cluster):
+    return {each for each in cluster.alive() if each.core.me.owned}
+
+
+def two_shards(count=4, replicas=1, **settings):
+    cluster = running(count, cluster_write_acks="auto", **settings)
+    scale(cluster, 2, replicas)
+    return cluster
+
+
+@pytest.mark.parametrize("acks", ["auto", "0"])
+def test_members_vote_below_three_shards_and_primaries_from_there(acks):
+    cluster = running(6, cluster_write_acks=acks)
+    for shards, replicas, count in ((2, 2, 5), (2, 1, 3), (3, 1, 3), (2, 1, 3), (1, 2, 3)):
+        scale(cluster, shards, replicas)
+        voters = {*cluster.voters()}
+        assert len(voters) == count
+        assert voters == primaries(cluster) if shards == 3 else voters >= home_shard(cluster)
+        assert len({each.core.voters.saved.agreed for each in cluster.hosts}) == 1
+        assert not any(b" voters " in each.disk.contents["nodes.conf"] for each in cluster.hosts)
+        cluster.write()
+    assert cluster.held_by(cluster.owner()) == cluster.written
+
+
+def test_two_shards_survive_the_loss_of_each_node():
+    cluster = two_shards()
+    for victim in cluster.hosts:
+        victim.crash()
+        cluster.run(6000)
+        assert len(primaries(cluster)) == 2
+        assert all(each.core.is_ok and each.core.agreed_in_sync for each in primaries(cluster))
+        cluster.write()
+        victim.start()
+        cluster.settle()
+        wait_stable(cluster)
+    assert cluster.held_by(cluster.owner()) == cluster.written
+
+
+def test_the_home_shard_outlasts_the_other_of_two():
+    cluster = two_shards(cluster_require_full_coverage="no")
+    for victim in {*cluster.hosts} - home_shard(cluster):
+        victim.crash()
+    cluster.run(10_000)
+    cluster.write()
+    assert cluster.held_by(cluster.owner()) == cluster.written
+
+
+@pytest.mark.parametrize("shards", [1, 2])
+def test_a_takeover_does_not_make_a_primary_its_own_majority_later(shards):
+    cluster = two_shards() if shards == 2 else running(cluster_write_acks="auto")
+    (successor, *_) = sorted(home_shard(cluster) - {cluster.owner()}, key=lambda each: each.host)
+    assert successor.call("CLUSTER", "FAILOVER", "TAKEOVER") == OK
+    cluster.run(3000)
+    cluster.settle()
+    voters = successor.core.voters.saved.agreed
+    cluster.isolate(successor)
+    cluster.run(10_000)
+    assert successor.core.voters.saved.agreed == voters
+    assert isinstance(successor.call("RPUSH", KEY, "lost"), ErrorReply)
+
+
+def test_a_takeover_revives_the_other_shard_after_the_loss_of_the_home_shard():
+    cluster = two_shards(cluster_require_full_coverage="no")
+    (survivor,) = primaries(cluster) - {cluster.owner()}
+    for victim in home_shard(cluster):
+        victim.crash()
+    cluster.run(10_000)
+    assert isinstance(survivor.call("SET", "foo", "1"), ErrorReply)
+    assert survivor.call("CLUSTER", "FAILOVER", "TAKEOVER") == OK
+    cluster.run(10_000)
+    assert survivor.call("SET", "foo", "1") == OK
+
+
+def test_a_voter_of_the_other_shard_loses_its_vote_before_it_is_released():
+    cluster = two_shards(7, 2)
+    leaving = next(each for each in cluster.voters() if each not in home_shard(cluster) | primaries(cluster))
+    assert leaving.call("CLUSTER", "DRAIN", leaving.node_id) == OK
+    cluster.until(lambda: leaving.core.management.saved.is_released, 30_000)
+    assert leaving not in cluster.voters()
+    wait_stable(cluster)
+    assert len(cluster.voters()) == 5
