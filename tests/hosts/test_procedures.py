@@ -149,6 +149,19 @@ def test_upgrade_all_nodes_under_load(blank_site):
     assert [site.call("b", "JSON.GET", key) for key in "abc"] == [["[1]"]] * 3
 
 
+@on("durable-3")
+def test_grow_in_place_and_return_to_one_shard(site):
+    site.shell("for key in a b c; do redis-cli -h a -n 1 SET $key $key; done")
+    with site.losing_nothing():
+        site.follow("growing.md", "Add shards", 1)
+        procedures.add_spares(site, 6)
+        site.follow("growing.md", "Add shards", 3)
+        assert [sum(db in site.info(name) for name in site.names) for db in ("db0", "db1")] == [3, 9]
+        assert site.shell("redis-cli -h i -n 1 MGET a b c").split() == ["a", "b", "c"]
+        site.follow("growing.md", "Return to one shard", 1)
+    assert site.shell("redis-cli -h i -n 1 RENAME a b") == "OK\n"
+
+
 @on("durable-3", "cache-6")
 def test_replace_a_disk_and_then_every_disk(site):
     with site.losing_nothing():
