@@ -17,9 +17,10 @@ from starling.cluster.engine.checks import PASS, Check, Request
 from starling.cluster.engine.split_reads import is_split_read, serves_all
 from starling.cluster.scripting.scripts import CachedScript, ScriptError
 from starling.cluster.server.index_definitions import OFFER, consider_offer
+from starling.cluster.server.remote_subscribers import SUBSCRIPTIONS
 from starling.cluster.server.selection import missing_database, set_has_database
 from starling.cluster.server.server import Server
-from starling.cluster.session.session import SEVERAL_SLOTS, Session
+from starling.cluster.session.session import SEVERAL_SLOTS, Session, TrackingMode
 from starling.cluster.session.waiters import Waiter
 from starling.cluster.spec.client_origin import StreamState
 from starling.protocol.pattern_slot import slot_of_pattern
@@ -48,7 +49,7 @@ FIND_SCRIPTS: Final = b"(scripts)"
 """Asks for script_fields() of the cached scripts among some SHA-1s. Unlike SCRIPT SHOW, it needs no
 permission, because the client never sees the reply.
 """
-FROM_ENTRY_NODE: Final = (CONTROL, FIND_SCRIPTS, OFFER)
+FROM_ENTRY_NODE: Final = (CONTROL, FIND_SCRIPTS, OFFER, SUBSCRIPTIONS)
 
 SEES_ONE_SHARD: Final = frozenset(("keys", "scan", "randomkey", "dbsize", "flushdb", "flushall"))
 SCRIPT_LEFT_SLOT: Final = (
@@ -88,6 +89,8 @@ def session_fields(server: Server, session: Session) -> list[bytes]:
     user = server.users.get(name)
     flags = b"P" * (user is not None and user.needs_password) + b"T" * session.no_touch
     flags += b"D" * (user is not None and not user.enabled) + b"E" * session.no_evict
+    if session.tracking is not None:
+        flags += b"I" + b"L" * session.tracking.ignores_own
     names = session.name, session.lib_name, session.lib_version
     return [
         name,
@@ -100,10 +103,13 @@ def session_fields(server: Server, session: Session) -> list[bytes]:
 
 
 def control(server: Server, session: Session, stream: StreamState, argv: list[bytes]) -> Reply:
-    """Applies a CONTROL message, or answers FIND_SCRIPTS or OFFER."""
+    """Applies a CONTROL message, or answers another of FROM_ENTRY_NODE."""
+    if argv[0] in (OFFER, SUBSCRIPTIONS) and server.is_protected() and not stream.is_local:
+        return _PROTECTED
     if argv[0] == OFFER:
-        is_denied = server.is_protected() and not stream.is_local
-        return _PROTECTED if is_denied else consider_offer(server, argv[1])
+        return consider_offer(server, argv[1])
+    if argv[0] == SUBSCRIPTIONS:
+        return server.remote_subscribers.report(session, argv[1], argv[2:])
     if argv[0] == FIND_SCRIPTS:
         found = () if stream.halt else filter(None, map(server.scripting.scripts.find, argv[1:]))
         return [[script.name, *script_fields(server, script)] for script in found]
@@ -142,6 +148,10 @@ def _resume(server: Server, session: Session, stream: StreamState, fields: list[
     stream.token, name, flags, protocol, session.name, session.lib_name, session.lib_version = fields[:7]
     session.protocol, session.no_touch, session.no_evict = int(protocol), b"T" in flags, b"E" in flags
     session.logged_in = session.authenticated = True
+    if b"I" in flags:  # Tracking every read is safe under OPTIN and OPTOUT too.
+        server.tracking.start(session, TrackingMode(ignores_own=b"L" in flags))
+    elif session.tracking is not None:
+        server.tracking.stop(session)
     stream.slots, user, is_login = 0, server.users.get(name), name != stream.user
     database = int(fields[7])
     if user is None or (is_login and user.needs_password and b"P" not in flags):

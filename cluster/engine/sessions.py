@@ -11,10 +11,11 @@ from typing import Final
 from starling.cluster.core.core import Core
 from starling.cluster.server.context import Context
 from starling.cluster.server.server import Server
-from starling.cluster.session.session import Session
+from starling.cluster.session.session import Kind, Session
 from starling.protocol.resp.types import Reply
 
 UNIQUE_ID_MIN: Final = 1 << 32
+_PUBSUB: Final = Kind.PUBSUB
 
 
 def _first_unique_id(core: Core) -> int:
@@ -56,6 +57,8 @@ class Sessions:
         self._server.sessions.pop(session.id, None)
         self._server.watches.forget(session)
         self._server.pubsub_of(session).forget(session)
+        if session.kind is _PUBSUB:  # Having no subscriptions, it is the stream of another node.
+            self._server.remote_subscribers.forget(session)
         if self._server.maintenance.subscribers:
             self._server.maintenance.forget(session)
         if session.monitors:

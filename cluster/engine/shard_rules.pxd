@@ -11,8 +11,8 @@ cdef frozenset _SPLITTABLE
 
 
 cpdef str slots_kind(CommandEntry entry)
-@cython.locals(name=str, channel=bytes)
-cpdef str command_kind(CommandEntry entry, list argv, Server server, bint is_in_transaction)
+@cython.locals(name=str)
+cpdef str command_kind(CommandEntry entry, list argv, bint is_in_transaction)
 @cython.locals(kind=str)
 cpdef log_command(Server server, Session session, CommandEntry entry, list argv)
 @cython.locals(kind=str)

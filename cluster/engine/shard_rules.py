@@ -19,7 +19,7 @@ _SEVERAL_SLOTS = SEVERAL_SLOTS
 _CROSS_SLOT, _MULTI_SET, _SPLIT, _SPLITTABLE = CROSS_SLOT, MULTI_SET, SPLIT, SPLITTABLE
 """C constants in the compiled build."""
 
-_NOTIFICATIONS: Final = (b"__keyspace", b"__keyevent", b"__key*", b"__key?")
+_UNROUTED_TRACKING: Final = frozenset((b"bcast", b"redirect"))
 
 
 def slots_kind(entry: CommandEntry) -> str:
@@ -29,7 +29,7 @@ def slots_kind(entry: CommandEntry) -> str:
     return _MULTI_SET if entry.key_step > 1 else _SPLIT
 
 
-def command_kind(entry: CommandEntry, argv: list[bytes], server: Server, is_in_transaction: bool) -> str:
+def command_kind(entry: CommandEntry, argv: list[bytes], is_in_transaction: bool) -> str:
     """Returns why a request is refused whatever its slots are, or an empty string."""
     name = entry.name
     if name in limits.ALWAYS_REFUSED:
@@ -39,21 +39,20 @@ def command_kind(entry: CommandEntry, argv: list[bytes], server: Server, is_in_t
     if is_in_transaction and entry.is_queued and name not in limits.IN_TRANSACTIONS:
         return limits.KEYLESS_IN_MULTI
     if name == "client|tracking":
-        return limits.TRACKING if argv[2].lower() == b"on" else ""
-    if name in ("subscribe", "psubscribe"):
-        for channel in argv[1:]:
-            if channel.startswith(_NOTIFICATIONS):
-                return limits.NOTIFICATIONS
-        can_match = name == "psubscribe" and any(map(server.events.can_match, argv[1:]))
-        return limits.NOTIFICATION_PATTERN if can_match else ""
+        return limits.TRACKING if _is_unrouted_tracking(argv) else ""
     return limits.CUSTOM if is_custom(entry.spec) else ""
+
+
+def _is_unrouted_tracking(argv: list[bytes]) -> bool:
+    """The value of PREFIX may look like these options, but PREFIX needs BCAST anyway."""
+    return argv[2].lower() == b"on" and not _UNROUTED_TRACKING.isdisjoint([each.lower() for each in argv[3:]])
 
 
 def log_command(server: Server, session: Session, entry: CommandEntry, argv: list[bytes]) -> None:
     """Takes a request, or a command that EXEC runs, whose entry says that it may be refused."""
     if server.is_spread(session.database):
         return
-    kind = command_kind(entry, argv, server, session.queue is not None)
+    kind = command_kind(entry, argv, session.queue is not None)
     if kind:
         server.shard_log.add(kind, entry.name, session, [])
 

@@ -1,4 +1,4 @@
-"""Orders Pub/Sub with the writes of an unsharded cluster, as replication does for a standalone Redis.
+"""Orders Pub/Sub with the writes of a cluster of one shard, as replication does in standalone Redis.
 
 Members get each message over the cluster bus, which also works from a replica and across a full sync. The
 message names its publisher's replication ID and offset, and a replica holds it until it has reached them.
@@ -16,6 +16,7 @@ from starling.cluster.replication.primary_side import PrimarySide
 from starling.cluster.replication.replica_side import ReplicaSide
 from starling.cluster.replication.replication import Replication
 from starling.cluster.session.pubsub import PubSub
+from starling.cluster.session.session import Session
 from starling.cluster.spec.options import ServerOptions
 
 HELD_OVERHEAD_BYTES = 384
@@ -47,7 +48,7 @@ class Publications:
     # Sending
 
     def send(self, channel: bytes, message: bytes, sharded: bool) -> None:
-        """Sends a message from a client of this unsharded node."""
+        """Sends a message from a client of this node, while no database is spread."""
         core, replication = self._core, self._replication
         assert core is not None
         if self._is_primary():
@@ -83,11 +84,8 @@ class Publications:
         """Takes a message from another node."""
         self.check_losses()
         # A message with an earlier ID may be in the stream already, from the previous primary.
-        if (
-            self._options.cluster_unsharded
-            and delivery.after[0] in ("", self._replication.id)
-            and self._is_primary()
-        ):
+        has_one_shard = self._core is not None and not self._core.management.spread
+        if has_one_shard and delivery.after[0] in ("", self._replication.id) and self._is_primary():
             self._stream(delivery.channel, delivery.message, delivery.sharded)
         if not self.held and self._is_due(delivery, 0):
             self._deliver(delivery)
@@ -106,9 +104,10 @@ class Publications:
 
     def disconnect_routed(self, connected_by_ms: int) -> None:
         routed = (each for each in self._pubsub.subscribers() if each.origin.router is not None)
-        sessions = [
-            each for each in routed if each.created_ms <= connected_by_ms and not each.close_after_reply
-        ]
+        self.disconnect([each for each in routed if each.created_ms <= connected_by_ms])
+
+    def disconnect(self, subscribers: list[Session]) -> None:
+        sessions = [each for each in subscribers if not each.close_after_reply]
         for session in sessions:
             session.close()
         if sessions:

@@ -27,6 +27,7 @@ from starling.cluster.server.memory_accounting import MemoryAccounting
 from starling.cluster.server.migration.slot_state import ReplicatedSlotState
 from starling.cluster.server.publications import Publications
 from starling.cluster.server.queries import Queries
+from starling.cluster.server.remote_subscribers import RemoteSubscribers
 from starling.cluster.server.scan_cursors import ScanCursors
 from starling.cluster.server.scripting import Scripting
 from starling.cluster.server.sentinel.events import SentinelEvents
@@ -221,6 +222,7 @@ class Server:
         "pubsub",
         "queries",
         "random",
+        "remote_subscribers",
         "replica_side",
         "replication",
         "runner",
@@ -359,6 +361,7 @@ class Server:
         self.waiters = Waiters()
         self.pubsub = PubSub()
         self.events = KeyspaceEvents(self.pubsub, len(self.databases))
+        self.remote_subscribers = RemoteSubscribers(self)
         self.monitors = Monitors()
         self.users = Users(all_channels=self.options.acl_pubsub_default == "allchannels")
         self.users.require_password(self.options.requirepass)

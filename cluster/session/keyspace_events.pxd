@@ -7,6 +7,7 @@ from starling.cluster.session.pubsub cimport PubSub
 cdef class KeyspaceEvents:
     cdef int _database_count
     cdef public str wanted
+    cdef public object divert
     cdef PubSub _pubsub
 
     @cython.locals(wanted=str)

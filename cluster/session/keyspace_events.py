@@ -1,12 +1,12 @@
-"""Keyspace notifications. They are published only to this node's subscribers, never to other nodes.
+"""Keyspace notifications. They go to this node's subscribers, and through `divert` to those of one address.
 
 Source: https://redis.io/docs/latest/develop/use/keyspace-notifications/
 """
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from functools import lru_cache
-from itertools import product
 from typing import Final
 
 from starling.cluster.session.pubsub import PubSub
@@ -33,6 +33,8 @@ _NAMES: Final = {
 CLASSES: Final = {event.encode(): letter for letter, names in _NAMES.items() for event in names.split()}
 """Maps each of Redis's own events to its class letter in `notify-keyspace-events`."""
 _MODULE: Final = "d"
+_PREFIX: Final = b"__key"
+_KEYEVENT: Final = b"__keyevent@%d__:%b"
 
 ALL: Final = "g$lshzxetd"
 """The event class letters that "A" stands for in `notify-keyspace-events`."""
@@ -49,36 +51,38 @@ class KeyspaceEvents:
     def __init__(self, pubsub: PubSub, database_count: int) -> None:
         self._database_count = database_count
         self.wanted = ""
+        self.divert: Callable[[int, bytes, bytes], None] | None = None
+        """If set, it publishes the enabled notifications instead."""
         self._pubsub = pubsub
 
     def configure(self, classes: str) -> None:
         """Applies the value of `notify-keyspace-events`. Nothing is published unless it contains K or E."""
-        wanted = classes.replace("A", ALL) if {"K", "E"} & set(classes) else ""
-        if wanted == self.wanted:
-            return
-        self.wanted = wanted
-        # A client of one address would get this node's events only. Subscribing again returns an error.
-        for session in self._pubsub.subscribers():
-            if session.origin.router is not None and any(map(self.can_match, session.patterns)):
-                session.close()
+        self.wanted = classes.replace("A", ALL) if {"K", "E"} & set(classes) else ""
 
-    def can_match(self, pattern: bytes) -> bool:
-        """Whether a subscriber of this pattern could get an enabled notification."""
-        if not (self.wanted and can_match_prefix(pattern, b"__key")):
-            return False
-        for (event, letter), database in product(event_classes().items(), range(self._database_count)):
-            if letter in self.wanted:
-                keyspace_prefix, keyevent_channel = _channels(database, event)
-                if "K" in self.wanted and can_match_prefix(pattern, keyspace_prefix):
-                    return True
-                if "E" in self.wanted and matcher(pattern)(keyevent_channel):
-                    return True
-        return False
+    def databases_for(self, name: bytes, is_pattern: bool) -> list[int]:
+        """Returns the databases of which a subscriber of a channel or pattern gets enabled notifications."""
+        if not (self.wanted and may_be_notification(name, is_pattern)):
+            return []
+        matches = matcher(name) if is_pattern else name.__eq__
+        events = [event for event, letter in event_classes().items() if letter in self.wanted]
+        found = []
+        for database in range(self._database_count if events else 0):
+            prefix = _channels(database, b"")[0]
+            by_key = can_match_prefix(name, prefix) if is_pattern else name.startswith(prefix)
+            by_event = "E" in self.wanted and [1 for each in events if matches(_KEYEVENT % (database, each))]
+            if by_event or (by_key and "K" in self.wanted):
+                found.append(database)
+        return found
 
     def notify(self, database: int, event: bytes, key: bytes) -> None:
         """Publishes those keyspace and keyevent notifications for `event` that are enabled."""
         wanted = self.wanted
-        if not wanted or not self._pubsub.has_subscribers() or CLASSES.get(event, _MODULE) not in wanted:
+        if not wanted or (self.divert is None and not self._pubsub.has_subscribers()):
+            return
+        if CLASSES.get(event, _MODULE) not in wanted:
+            return
+        if self.divert is not None:
+            self.divert(database, event, key)
             return
         keyspace_prefix, keyevent_channel = _channels(database, event)
         if "K" in wanted:
@@ -87,6 +91,17 @@ class KeyspaceEvents:
             self._pubsub.publish(keyevent_channel, key)
 
 
+def may_be_notification(name: bytes, is_pattern: bool) -> bool:
+    """Whether a channel or pattern could get notifications under any configuration."""
+    return can_match_prefix(name, _PREFIX) if is_pattern else name.startswith(_PREFIX)
+
+
+def channels_of(wanted: str, database: int, event: bytes, key: bytes) -> list[tuple[bytes, bytes]]:
+    """Returns the channel and the message of each notification that notify() would publish."""
+    keyspace_prefix, keyevent_channel = _channels(database, event)
+    return [(keyspace_prefix + key, event)] * ("K" in wanted) + [(keyevent_channel, key)] * ("E" in wanted)
+
+
 @lru_cache(maxsize=256)
 def _channels(database: int, event: bytes) -> tuple[bytes, bytes]:
-    return b"__keyspace@%d__:" % database, b"__keyevent@%d__:%b" % (database, event)
+    return b"__keyspace@%d__:" % database, _KEYEVENT % (database, event)

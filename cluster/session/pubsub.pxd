@@ -5,7 +5,7 @@ from starling.cluster.session.session cimport Session
 
 @cython.final
 cdef class PubSub:
-    cdef public object awaits_reply
+    cdef public object awaits_reply, on_change, count_remote
     cdef public list deferred
     cdef dict _channels, _shard_channels, _patterns
 

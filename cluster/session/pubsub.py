@@ -4,7 +4,7 @@ clients.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 
 from starling.cluster.session.session import Kind, Session
 from starling.cluster.session.sparse_dicts import shrink_sparse
@@ -25,6 +25,10 @@ class PubSub:
     def __init__(self) -> None:
         self.awaits_reply: Callable[[Session], bool] = lambda _session: False
         self.deferred: list[tuple[Session, Push]] = []
+        self.on_change: Callable[[tuple[bytes, bool]], None] | None = None
+        """Gets each name whose subscribers have changed, and whether it is a pattern."""
+        self.count_remote: Callable[[bytes], int] | None = None
+        """Counts the receivers of a channel on the other nodes, if they have any subscribers."""
         self._channels: dict[bytes, dict[Session, None]] = {}
         self._shard_channels: dict[bytes, dict[Session, None]] = {}
         self._patterns: dict[bytes, tuple[Matcher, dict[Session, None]]] = {}
@@ -68,6 +72,12 @@ class PubSub:
         groups = [*self._channels.values(), *[sessions for _, sessions in self._patterns.values()]]
         return list({session: None for sessions in groups for session in sessions})
 
+    def sessions_of(self, name: bytes, is_pattern: bool) -> Collection[Session]:
+        """Returns the subscribers of a channel or pattern."""
+        if is_pattern:
+            return self._patterns[name][1] if name in self._patterns else ()
+        return self._channels.get(name, ())
+
     def listeners(self, channel: bytes) -> int:
         """Returns the number of the channel's subscribers, not counting pattern subscribers."""
         return len(self._channels.get(channel, ()))
@@ -81,6 +91,8 @@ class PubSub:
     def subscribe(self, session: Session, channel: bytes) -> None:
         session.channels.add(channel)
         _join(self._channels, channel, session)
+        if self.on_change is not None:
+            self.on_change((channel, False))
 
     def subscribe_shard(self, session: Session, channel: bytes) -> None:
         session.shard_channels.add(channel)
@@ -92,10 +104,14 @@ class PubSub:
             self._patterns[pattern] = (matcher(pattern), {})
         self._patterns[pattern][1][session] = None
         _update_kind(session)
+        if self.on_change is not None:
+            self.on_change((pattern, True))
 
     def unsubscribe(self, session: Session, channel: bytes) -> None:
         session.channels.discard(channel)
         _leave(self._channels, channel, session)
+        if self.on_change is not None:
+            self.on_change((channel, False))
 
     def unsubscribe_shard(self, session: Session, channel: bytes) -> None:
         session.shard_channels.discard(channel)
@@ -108,6 +124,8 @@ class PubSub:
             del sessions[session]
             if not sessions:
                 del self._patterns[pattern]
+            if self.on_change is not None:
+                self.on_change((pattern, True))
         _update_kind(session)
 
     def forget(self, session: Session) -> None:
@@ -142,6 +160,16 @@ class PubSub:
                 if matches(channel):
                     sent += self._deliver_all(sessions, [b"pmessage", pattern, channel, message])
         return sent
+
+    def publish_event(self, channel: bytes, message: bytes, *, to_routed: bool) -> None:
+        """Like publish(), for either the routed clients of standalone-port or all others."""
+        groups = [([b"message"], self._channels.get(channel, {}))]
+        for pattern, (matches, sessions) in self._patterns.items():
+            if matches(channel):
+                groups.append(([b"pmessage", pattern], sessions))
+        for head, sessions in groups:
+            chosen = [each for each in sessions if (each.origin.router is not None) == to_routed]
+            self._deliver_all(dict.fromkeys(chosen), [*head, channel, message])
 
     def publish_to_shard(self, channel: bytes, message: bytes) -> int:
         """Sends a message to the shard channel's subscribers. Returns their number."""

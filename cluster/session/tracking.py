@@ -95,6 +95,8 @@ class TrackingTable:
         session.tracking = mode
         if session.origin.is_sentinel:
             return  # A Sentinel has no keys, and its clients must not learn the names of this node's.
+        if session.origin.router is not None:
+            return  # The owners track its reads, on its streams.
         self.is_used = True
         self.clients[session.id] = session
         for prefix in _prefixes(session):

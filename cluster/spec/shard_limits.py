@@ -15,8 +15,10 @@ KEYLESS_IN_SCRIPT: Final = "keyless-in-script"
 NO_CLUSTER: Final = "no-cluster-script"
 SORT_PATTERN: Final = "sort-pattern"
 TRACKING: Final = "tracking"
+"""Only with BCAST or REDIRECT."""
 NOTIFICATIONS: Final = "notifications"
 NOTIFICATION_PATTERN: Final = "notification-pattern"
+"""Only nodes of release 2.0 list these two."""
 SHARD_CHANNEL: Final = "shard-channel"
 ONE_NODE: Final = "one-node"
 CUSTOM: Final = "custom-without-keys"
@@ -33,7 +35,7 @@ ALWAYS_REFUSED: Final = {
     **dict.fromkeys(("client|pause", "client|unpause", "client|unblock"), ONE_NODE),
     "ssubscribe": SHARD_CHANNEL,
 }
-LOGGED: Final = frozenset((*ALWAYS_REFUSED, "client|tracking", "subscribe", "psubscribe")) - REPLICATION
+LOGGED: Final = frozenset((*ALWAYS_REFUSED, "client|tracking")) - REPLICATION
 """The built-in commands that SHARDLOG examines even in one slot. Replicas do not use the one address."""
 IN_TRANSACTIONS: Final = frozenset(("ping", "echo", "time", "select", "unwatch", "publish", "info", "role"))
 """The commands without keys that any primary can run."""

@@ -2,7 +2,7 @@ cimport cython
 
 from starling.protocol.resp.primitives cimport add_bytes, add_header, new_buffer
 
-cdef int _JOINED_BYTES_MAX, _NEWLINE, _MINUS, _ZERO, _NINE, _BULK, _VERBATIM, _ARRAY, _SET, _MAP, _ATTRIBUTES
+cdef int _JOINED_BYTES_MAX, _NEWLINE, _MINUS, _ZERO, _NINE, _BULK, _VERBATIM, _ARRAY, _SET, _MAP, _ATTRIBUTES, _PUSH
 
 
 @cython.final

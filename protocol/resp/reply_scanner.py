@@ -6,11 +6,11 @@ from starling.protocol.resp.primitives import add_bytes, add_header, new_buffer
 
 _JOINED_BYTES_MAX = 1 << 14
 _NEWLINE, _MINUS, _ZERO, _NINE = b"\n-09"
-_BULK, _VERBATIM, _ARRAY, _SET, _MAP, _ATTRIBUTES = b"$=*~%|"
+_BULK, _VERBATIM, _ARRAY, _SET, _MAP, _ATTRIBUTES, _PUSH = b"$=*~%|>"
 
 
 class ReplyScanner:
-    """Follows valid RESP2 or RESP3 without push messages, which may be split at any byte."""
+    """Follows valid RESP2 or RESP3, which may be split at any byte."""
 
     def __init__(self) -> None:
         self._values = 1
@@ -40,7 +40,7 @@ class ReplyScanner:
         if not mark:
             mark, number = data[at], 0
             at += 1
-        has_length = mark in (_BULK, _ARRAY, _MAP, _SET, _VERBATIM, _ATTRIBUTES)
+        has_length = mark in (_BULK, _ARRAY, _MAP, _SET, _VERBATIM, _ATTRIBUTES, _PUSH)
         while at < size:
             byte = data[at]
             at += 1
@@ -63,7 +63,7 @@ class ReplyScanner:
         if mark in (_BULK, _VERBATIM):
             self._bulk_bytes = length + 2
         else:
-            self._values += length if mark in (_ARRAY, _SET) else 2 * length
+            self._values += length if mark in (_ARRAY, _SET, _PUSH) else 2 * length
 
 
 def after_header(pieces: list[bytes]) -> list[bytes]:

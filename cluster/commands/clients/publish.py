@@ -32,13 +32,15 @@ def spublish(ctx: Context, channel: bytes, message: bytes) -> Reply:
 
 
 def _publish(ctx: Context, channel: bytes, message: bytes, sharded: bool) -> int:
-    """Delivers a message to this node's subscribers and returns their number. Other nodes get it through the
-    cluster bus, or in standalone mode through replication.
+    """Delivers a message to this node's subscribers and returns their number, to which one address adds those
+    of the other nodes. They get it through the cluster bus, or in standalone mode through replication.
     """
     server = ctx.server
     pubsub, stats = server.pubsub, server.slot_stats
     receivers = pubsub.publish_to_shard(channel, message) if sharded else pubsub.publish(channel, message)
     if server.core is not None:
+        if pubsub.count_remote is not None and not sharded and ctx.client.origin.is_standalone:
+            receivers += pubsub.count_remote(channel)
         if server.is_sharded:
             server.core.unsent_publications.append((channel, message, sharded))
         elif not server.runner.is_nested():

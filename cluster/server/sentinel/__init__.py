@@ -1,1 +1,1 @@
-"""An unsharded cluster as the clients of sentinel-port see it: its instances, and events about them."""
+"""The home shard as the clients of sentinel-port see it: its instances, and events about them."""

@@ -42,7 +42,7 @@ class SentinelEvents:
 
     def flush(self) -> None:
         """Publishes what has changed since the last call."""
-        if self._core is not None and self._options.cluster_unsharded:
+        if self._core is not None and self._core.management.spread.has_whole:
             self.link_down_since_ms = {
                 node_id: self.link_down_since_ms.get(node_id, self._core.now_ms)
                 for node_id, peer in self._core.peers.items()

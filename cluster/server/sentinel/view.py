@@ -1,4 +1,7 @@
-"""Translates this node's view of an unsharded cluster into Sentinel's instances."""
+"""Translates this node's view of the home shard into Sentinel's instances.
+
+The primary's address is its standalone-port, which also serves the keys of the other shards.
+"""
 
 from __future__ import annotations
 
@@ -9,6 +12,7 @@ from starling.cluster.core.core import Core
 from starling.cluster.core.peers import Peer
 from starling.cluster.spec.client_origin import ClientOrigin
 from starling.protocol.gossip.health import NodeHealth
+from starling.protocol.spread import HOME_SLOT
 
 _FAILS_PING: Final = (NodeHealth.SCRIPT_STUCK, NodeHealth.SAVE_FAILED, NodeHealth.AOF_FAILED)
 
@@ -58,7 +62,7 @@ def view_of(core: Core, origin: ClientOrigin) -> View | None:
     A node without a majority may have missed a failover. It reports the primary and the replicas as down,
     which makes clients ask the next Sentinel.
     """
-    owner, by_tls = core.owners[0], origin.by_tls
+    owner, by_tls = core.owners[HOME_SLOT], origin.by_tls
     if owner is None:
         return None
     is_cut_off = not core.voters.can_reach_majority()
@@ -82,15 +86,23 @@ def view_of(core: Core, origin: ClientOrigin) -> View | None:
     flagged = _FAILS_PING if is_any_well else (NodeHealth.SCRIPT_STUCK,)
     for peer in sorted(core.peers.values(), key=lambda each: each.node_id):
         host, ports = _host(core, peer, origin), peer.standalone_ports
-        # A replaced primary is listed as a replica while it is down, because it will return as one.
-        is_replica = peer.is_replica or (peer is not owner and bool(peer.claims))
-        if is_replica and (port := ports.for_reads(by_tls=by_tls)):
+        if _is_home_replica(core, peer, owner) and (port := ports.for_reads(by_tls=by_tls)):
             is_down = is_cut_off or peer.seems_down() or peer.is_loading or not peer.is_replica
             is_sick = peer.health in flagged
             view.replicas.append(Instance("slave", peer, host, port, is_down, is_sick=is_sick))
         if peer is not core.me and (port := ports.for_sentinel(by_tls=by_tls)):
             view.sentinels.append(Instance("sentinel", peer, host, port, peer.seems_down()))
     return view
+
+
+def _is_home_replica(core: Core, peer: Peer, owner: Peer) -> bool:
+    """A replaced primary counts while it is down, because it will return as a replica. So do the replicas
+    that have yet to leave it.
+    """
+    primary = core.peers.get(peer.primary_id or peer.node_id)
+    if peer is owner or not core.management.spread:
+        return peer is not owner and (peer.is_replica or bool(peer.claims))
+    return primary is not None and (primary is owner or bool(primary.claims >> HOME_SLOT & 1))
 
 
 def _host(core: Core, peer: Peer, origin: ClientOrigin) -> str:

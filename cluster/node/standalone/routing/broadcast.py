@@ -6,13 +6,14 @@ otherwise stall SCRIPT LOAD for the node timeout.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Generator
 from typing import Final
 
 from starling.cluster.node.standalone.routing.node_stream import LOST
 from starling.cluster.node.standalone.routing.request import (
     Pieces,
     Procedure,
+    Request,
     decode,
     first_error,
     for_node,
@@ -77,7 +78,7 @@ ON_ALL_PRIMARIES: Final[dict[str, Merge]] = {
 }
 """These fail if any primary does."""
 
-ON_ANY_PRIMARY: Final = frozenset(("info", "role", "function|list", "function|dump"))
+ON_ANY_PRIMARY: Final = frozenset(("role", "function|list", "function|dump"))
 _INSISTING: Final = ("script|kill", "function|kill", "script|flush", "slowlog|reset", "config|resetstat")
 
 
@@ -104,9 +105,16 @@ def on_all_primaries(tunnels: Tunnels, argv: list[bytes], merge: Merge) -> Proce
 
 
 def on_any_primary(survey: Survey, argv: list[bytes]) -> Procedure:
-    """Runs a command that changes nothing, and turns to another primary if the first does not answer."""
+    return (yield from ask_any_primary(survey, argv))[1]
+
+
+def ask_any_primary(survey: Survey, argv: list[bytes]) -> Generator[list[Request], None, tuple[str, Pieces]]:
+    """Runs a command that changes nothing, and turns to another primary if the first does not answer.
+    Returns the id of the one that did, and its reply.
+    """
     while True:
-        (part,) = yield from survey.ask(argv, [survey.tunnels.any_primary_id()], insists=True)
+        node_id = survey.tunnels.any_primary_id()
+        (part,) = yield from survey.ask(argv, [node_id], insists=True)
         if not (part.was_refused or (is_error(part.reply) and decode(part.reply) == LOST)):
-            return part.reply
+            return node_id, part.reply
         yield []

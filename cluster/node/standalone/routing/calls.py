@@ -90,6 +90,7 @@ class Caller:
         stream.flush()
 
     def _changed(self) -> None:
+        self._replies.invalidated.clear()  # Calls read no keys that a client could cache.
         if self._open and not [1 for _, request in self._open if request.is_sent]:
             self._end()
         elif self._open:

@@ -12,7 +12,8 @@ from starling.cluster.session.session cimport Session
 
 @cython.final
 cdef class RoutedClients:
-    cdef public object tunnels
+    cdef public object tunnels, links
+    cdef set _owner_ids
     cdef public dict ordinary, connected
 
 

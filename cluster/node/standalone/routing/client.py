@@ -13,11 +13,12 @@ from starling.cluster.engine.command_table import CommandEntry
 from starling.cluster.node.clients.registry import ENDED_GRACE_MS
 from starling.cluster.node.clients.router import RequestRouter
 from starling.cluster.node.clients.stalls import GAVE_UP_MS, StallCheck
-from starling.cluster.node.standalone.routing.dispatch import FOR_SHARD, Dispatcher
+from starling.cluster.node.standalone.routing.dispatch import FOR_SHARD, Dispatcher, has_old_owner
 from starling.cluster.node.standalone.routing.pipeline import Pipeline
 from starling.cluster.node.standalone.routing.request import Request, compound
 from starling.cluster.node.standalone.routing.scripts import attach_script
 from starling.cluster.node.standalone.routing.splitting import is_splittable, run_split, sets_values
+from starling.cluster.node.standalone.routing.subscription_links import SubscriptionLinks
 from starling.cluster.node.standalone.routing.tunnels import Tunnels
 from starling.cluster.node.standalone.tunnel import WINDOW_BYTES
 from starling.cluster.node.world import Link
@@ -40,11 +41,29 @@ backpressure, or a long pipeline of them would exceed the query buffer limit.
 class RoutedClients:
     """What the routed clients of a node share."""
 
-    def __init__(self, tunnels: Tunnels) -> None:
+    def __init__(self, tunnels: Tunnels, need_key: Callable[[], None]) -> None:
         self.tunnels = tunnels
+        self.links = SubscriptionLinks(tunnels, need_key)
+        self._owner_ids: set[str] = set()
         self.ordinary: dict[bytes, CommandEntry] = {}
         """The commands that the Dispatcher has found to need nothing but their slot's owner."""
         self.connected: dict[RoutedClient, None] = {}
+
+    def check_caches(self) -> None:
+        """Protects client-side caches from owners that send no invalidations: one that was replaced while it
+        was frozen, and one that has gone back to release 2.0.
+        """
+        core = self.tunnels.core
+        before, self._owner_ids = (
+            self._owner_ids,
+            {each.node_id for each in core.members.primaries if each.owned},
+        )
+        replaced, is_old = before - self._owner_ids, has_old_owner(core)
+        for client in list(self.connected) if replaced or is_old else ():
+            if client.session.tracking is not None and is_old:
+                client.session.close()
+            elif client.session.tracking is not None:
+                client.invalidate_reads_from(replaced)
 
 
 class RoutedClient(RequestRouter):
@@ -66,14 +85,20 @@ class RoutedClient(RequestRouter):
     ) -> None:
         self.session, self._link, self._stall_check = session, link, stall_check
         self._pipeline = Pipeline(self._shared.tunnels, session, link, stall_check, on_change)
-        self._dispatcher = Dispatcher(self._shared.tunnels, self._shared.ordinary, session, self._pipeline)
+        self._dispatcher = Dispatcher(self._shared.links, self._shared.ordinary, session, self._pipeline)
         session.origin = session.origin._replace(router=self._dispatcher)
         self._shared.connected[self] = None
 
     def close(self) -> None:
         self._pipeline.close()
         self._shared.connected.pop(self, None)
+        self._shared.links.unconfirmed.pop(self.session, None)
         self._blocked_from_ms = 0
+
+    def invalidate_reads_from(self, node_ids: set[str]) -> None:
+        if not node_ids.isdisjoint(self._pipeline.streams):
+            self._pipeline.replies.invalidated.append(None)
+            self._world.call_soon(self._pipeline.replies.on_change)
 
     def begin(self, is_backed_up: bool) -> None:
         self._pipeline.due_ms = 0

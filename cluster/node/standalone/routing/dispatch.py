@@ -6,21 +6,25 @@ from contextlib import suppress
 from functools import partial
 from typing import Final
 
+from starling.cluster.core.core import Core
 from starling.cluster.engine.command_table import CommandEntry, is_custom
 from starling.cluster.engine.routed import session_fields
 from starling.cluster.node.standalone.routing import broadcast, client_commands, scripts
+from starling.cluster.node.standalone.routing.info import info
 from starling.cluster.node.standalone.routing.keyspace import ON_ALL_KEYS
 from starling.cluster.node.standalone.routing.pipeline import Pipeline
 from starling.cluster.node.standalone.routing.refusals import refusal
 from starling.cluster.node.standalone.routing.request import Options, Procedure, Request, compound
 from starling.cluster.node.standalone.routing.splitting import run_split
+from starling.cluster.node.standalone.routing.subscribing import Subscribing
+from starling.cluster.node.standalone.routing.subscription_links import SubscriptionLinks
 from starling.cluster.node.standalone.routing.survey import Survey
 from starling.cluster.node.standalone.routing.transactions import Queue, Transactions
-from starling.cluster.node.standalone.routing.tunnels import Tunnels
 from starling.cluster.node.standalone.routing.waits import Waits
 from starling.cluster.session.session import NO_KEYS, SEVERAL_SLOTS, Session
 from starling.cluster.session.waits import Wait, WaitReason
 from starling.cluster.spec.uncertain import ends_connection
+from starling.protocol.gossip.capabilities import GROWTH
 from starling.protocol.resp.types import ErrorReply
 from starling.protocol.spread import HOME_SLOT
 
@@ -30,15 +34,30 @@ _TIMEOUT_INDEX: Final = {"blmpop": 1, "bzmpop": 1, "blmovem": 5}
 _ISOLATED: Final = ErrorReply(
     b"MASTERDOWN This node cannot reach a majority of the primaries, so its passwords may be outdated"
 )
+_OLD_OWNER: Final = ErrorReply(
+    b"ERR Client tracking on standalone-port needs a newer release than 2.0 on all shards"
+)
+
+
+def has_old_owner(core: Core) -> bool:
+    """Whether a shard is known to run release 2.0, which tracks nothing for an entry node."""
+    known = (each for each in core.members.primaries if each.owned and each.capabilities is not None)
+    return any(each is not core.me and not each.supports(GROWTH) for each in known)
 
 
 class Dispatcher:
     """The `Router` of one client's session. It is called only while the client's pipeline is empty."""
 
     def __init__(
-        self, tunnels: Tunnels, ordinary: dict[bytes, CommandEntry], session: Session, pipeline: Pipeline
+        self,
+        links: SubscriptionLinks,
+        ordinary: dict[bytes, CommandEntry],
+        session: Session,
+        pipeline: Pipeline,
     ) -> None:
-        self._tunnels = tunnels
+        self._links = links
+        self._tunnels = tunnels = links.tunnels
+        self._subscribing: Subscribing | None = None
         self._ordinary = ordinary
         self._session = session
         self._pipeline = pipeline
@@ -51,11 +70,16 @@ class Dispatcher:
         is_login = entry.name == "auth" or (entry.name == "hello" and len(argv) > 4)
         if is_login and not self._tunnels.core.voters.can_reach_majority():
             return _ISOLATED
+        if entry.name == "client|tracking" and argv[2].lower() == b"on" and has_old_owner(self._tunnels.core):
+            return _OLD_OWNER
         return refusal(entry, argv, self._tunnels.server, self._session)
 
     def forward(self, entry: CommandEntry, argv: list[bytes], queued: Queue) -> bool:
         session = self._session
         self._pipeline.begin()
+        if entry.name in ("subscribe", "psubscribe"):
+            self._subscribing = Subscribing(self._links, session, entry.name, argv)
+            return False
         if self._goes_home(entry):
             session.slot = HOME_SLOT
         procedure = self._procedure(entry, argv, queued)
@@ -81,6 +105,9 @@ class Dispatcher:
 
     def after_request(self) -> None:
         """Passes on to the other nodes what a request has changed in the session."""
+        if self._subscribing is not None:
+            subscribing, self._subscribing = self._subscribing, None
+            subscribing.finish(self._pipeline)
         self._transactions.release_watches()
         if self._blocks:
             self._blocks, self._session.waiting = False, FOR_SHARD
@@ -115,6 +142,8 @@ class Dispatcher:
             return ON_ALL_KEYS[name](tunnels, argv)
         if name in broadcast.ON_ALL_NODES:
             return broadcast.on_all_nodes(self._survey, name, argv)
+        if name == "info":
+            return info(self._survey, self._session, argv)
         if name in broadcast.ON_ANY_PRIMARY:
             return broadcast.on_any_primary(self._survey, argv)
         if name in broadcast.ON_ALL_PRIMARIES:

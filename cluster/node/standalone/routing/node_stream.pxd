@@ -14,6 +14,7 @@ cdef class Replies:
     cdef public long long size_bytes
     cdef public bint has_returned, is_truncated
     cdef public dict paused
+    cdef public list invalidated
     cdef public Request begun
 
     cdef add(self, Request request, bytes piece)
@@ -28,10 +29,10 @@ cdef class NodeStream:
     cdef public tuple confirmed
     cdef public dict scripts
     cdef bytearray out
-    cdef bint _is_accepted, _is_cancelled
+    cdef bint _is_accepted, _is_cancelled, _is_in_reply
     cdef bytes _token
     cdef Replies _replies
-    cdef list _sent
+    cdef list _sent, _push
     cdef Py_ssize_t _answered, _abandoned
     cdef ReplyScanner _scanner
     cdef References _references

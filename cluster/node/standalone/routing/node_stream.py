@@ -7,13 +7,14 @@ from typing import Final
 
 from starling.cluster.engine import routed
 from starling.cluster.engine.routed import CONTROL
-from starling.cluster.node.standalone.routing.request import Options, Request, is_error
+from starling.cluster.node.standalone.routing.request import Options, Request, decode, is_error
 from starling.cluster.node.standalone.tunnel import Stream
 from starling.cluster.node.world import Link
 from starling.cluster.spec.uncertain import Uncertain
 from starling.protocol.resp.large_bulks import References
 from starling.protocol.resp.primitives import new_buffer
 from starling.protocol.resp.reply_scanner import ReplyScanner
+from starling.protocol.resp.types import Reply
 from starling.protocol.resp.writer import encode
 
 LOST: Final = Uncertain.NODE_LOST.error()
@@ -38,6 +39,8 @@ class Replies:
         """
         self.paused: dict[NodeStream, bool] = {}
         """The streams that CLIENT PAUSE has held, and whether each was asked to cancel its request."""
+        self.invalidated: list[Reply] = []
+        """The keys of each new invalidation of client tracking. None stands for all keys."""
 
     def add(self, request: Request, piece: bytes) -> None:
         request.reply.append(piece)
@@ -80,6 +83,9 @@ class NodeStream:
         self._abandoned = 0
         """How many replies that nobody waits for come before theirs."""
         self._scanner = ReplyScanner()
+        self._is_in_reply = False
+        self._push: list[bytes] | None = None
+        """The pieces of the push message that is arriving."""
         self.out: bytearray | None = None
         self._references = References()
         self.scripts: dict[bytes, list[bytes]] = {}
@@ -158,7 +164,17 @@ class NodeStream:
     def received(self, data: bytes) -> None:
         at, size = 0, len(data)
         while at < size:
+            if not self._is_in_reply and data[at] == ord(">"):
+                self._push = []
             end = self._scanner.scan(data, at)
+            self._is_in_reply = end < 0
+            if self._push is not None:
+                self._push.append(data[at:] if end < 0 else data[at:end])
+                if end < 0:
+                    break
+                self._replies.invalidated.append(decode(self._push)[1])
+                self._push, at = None, end
+                continue
             if self._abandoned:
                 if end < 0:
                     break
@@ -219,6 +235,8 @@ class NodeStream:
 
     def closed(self, _reason: str) -> None:
         self.is_closed = True
+        if self._is_accepted:  # The node no longer tracks what the client has read there.
+            self._replies.invalidated.append(None)
         unanswered, self._sent = self._sent[self._answered :], []
         for request in unanswered:
             if not self._is_accepted:  # A stream sends nothing before that.

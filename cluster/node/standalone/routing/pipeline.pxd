@@ -10,7 +10,7 @@ cdef long long REQUESTS_MAX, _BUFFERED_BYTES_MAX, _REQUEST_BYTES
 @cython.final
 cdef class Pipeline:
     cdef object _tunnels, _session, _link, _stall_check, _owners
-    cdef list _owner_ids, _pending, _unflushed
+    cdef list _owner_ids, _pending, _unflushed, _repeats
     cdef long long _request_bytes, _paused_count
     cdef bint _is_database_unchecked
     cdef public dict streams

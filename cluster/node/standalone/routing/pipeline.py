@@ -23,6 +23,7 @@ from starling.cluster.server.selection import ONLY_DATABASE_0
 from starling.cluster.session.session import Session
 from starling.cluster.spec.uncertain import Uncertain, is_uncertain
 from starling.protocol.resp.primitives import add_bytes, command_bytes
+from starling.protocol.resp.types import Push, Reply
 
 REQUESTS_MAX: Final = 128
 """This also limits the replies that the owners hold for a client that does not read."""
@@ -33,6 +34,7 @@ _REQUEST_BYTES: Final = 400
 _IMMEDIATE_RETRIES: Final = 2
 _RETRY_MAX_MS: Final = 500
 _POLL_MS: Final = 50
+_REPEATS_MAX: Final = 1000
 _GIVEN_UP: Final = b"MASTERDOWN No primary had taken the request when the connection began to close"
 _ENDING: Final = (_GIVEN_UP, Uncertain.IN_PART.error(_GIVEN_UP), LOST)
 """The errors that end the connection of a client that has given up."""
@@ -66,6 +68,8 @@ class Pipeline:
         self._owner_ids: list[str] | None = None
         self._pending: list[Request] = []
         self._unflushed: list[NodeStream] = []
+        self._repeats: list[tuple[Request, Reply]] = []
+        """The invalidations to send again, each after the reply to a request."""
         self._request_bytes = self._paused_count = 0
         self._is_database_unchecked = False
         self.streams: dict[str, NodeStream] = {}
@@ -91,6 +95,7 @@ class Pipeline:
         self.streams.clear()
         self.replies.paused.clear()
         self._pending.clear()
+        self._repeats.clear()
         self.count = self._request_bytes = self._paused_count = self.replies.size_bytes = 0
 
     # Sending
@@ -126,6 +131,13 @@ class Pipeline:
         if request.is_done or self.replies.has_returned:
             self.due_ms = self._tunnels.world.now_ms()
 
+    def add_unovertaken(self, request: Request) -> None:
+        """Adds the only request, whose procedure polls. Messages wait for its reply, and a failure ends the
+        connection.
+        """
+        self.add(request)
+        self.replies.begun, self.is_draining, self.due_ms = request, True, self._tunnels.world.now_ms()
+
     def flush(self) -> None:
         """Writes each node's new requests at once."""
         while self._unflushed:
@@ -133,6 +145,26 @@ class Pipeline:
             stream.flush()
         if not self.count:
             self._owner_ids = None  # Idle clients would keep many old slot maps in memory.
+        if self.replies.invalidated or self._repeats:
+            self._pass_on_invalidations()
+
+    def _pass_on_invalidations(self) -> None:
+        """A client would cache a reply that follows its invalidation. But that must not wait for a slow shard
+        either. So it is sent at once, and again after the replies that have arrived before it.
+        """
+        new, self.replies.invalidated = self.replies.invalidated, []
+        if self._session.tracking is None or self._session.protocol != 3:
+            self._repeats.clear()
+            return
+        due = [keys for request, keys in self._repeats if request not in self._pending]
+        del self._repeats[: len(due)]
+        answered = [each for each in self._pending if each.reply_bytes or each.procedure is not None]
+        if answered:
+            self._repeats += [(answered[-1], keys) for keys in new]
+        if len(self._repeats) > _REPEATS_MAX:
+            self._repeats = [(request, None) for request in dict(self._repeats)]
+        for keys in due + new:
+            self._session.deliver(Push([b"invalidate", keys]))
 
     def _send(self, request: Request, owner_ids: list[str] | None) -> None:
         """Without `owner_ids`, it uses the latest slot map."""
@@ -412,6 +444,8 @@ class Pipeline:
 
     def _fail(self, request: Request, error: bytes) -> None:
         is_partial = request.procedure is not None and request.writes
+        if request is self.replies.begun:
+            self._session.close_after_reply = True
         self.replies.fail(request, Uncertain.IN_PART.error(error) if is_partial else error)
 
     # Flow control

@@ -37,7 +37,7 @@ class RoutingPort(RelayPort):
 
     def __init__(self, clients: Clients, core: Core) -> None:
         self._tunnels = Tunnels(clients, core, partial(self._connection_for, is_loopback=True))
-        self._routed = RoutedClients(self._tunnels)
+        self._routed = RoutedClients(self._tunnels, self._need_key)
         self._callers: dict[Session, Caller] = {}
         self._offers = IndexOffers(self._tunnels, self._need_key)
         clients.server.buffers.tunnel_bytes = self._tunnels.unsent_bytes
@@ -61,6 +61,7 @@ class RoutingPort(RelayPort):
     def primary_changed(self) -> None:
         super().primary_changed()
         self._tunnels.drop_outdated()
+        self._routed.check_caches()
 
     def spread_changed(self) -> None:
         """Once databases are spread, disconnects the clients that take them for whole. They still get the
@@ -86,6 +87,7 @@ class RoutingPort(RelayPort):
         self._tunnels.ping()
         self._check_entry_nodes()
         self._check_subscribers()
+        self._routed.links.tick()
         self._offers.tick()
         for session, caller in list(self._callers.items()):
             if caller.is_unused() or session.id not in self._clients.connections:

@@ -23,13 +23,8 @@ _REASONS: Final = {
     ),
     limits.KEYLESS_IN_MULTI: ("{} in MULTI", "a transaction runs on one shard. Send it separately"),
     limits.TRACKING: (
-        "{}",
-        "invalidations would cover one shard. Turn client-side caching off, or use a cluster client",
-    ),
-    limits.NOTIFICATIONS: ("A subscription to keyspace notifications", _OWN_PORT),
-    limits.NOTIFICATION_PATTERN: (
-        "A pattern that matches keyspace notifications",
-        f"{_OWN_PORT}, or begin the pattern with the prefix of your own channels",
+        "{} with BCAST or REDIRECT",
+        "its invalidations would cover one shard. Use RESP3 without them, or a cluster client",
     ),
 }
 _UNBLOCK: Final = "clients block on the key's node. Use CLIENT KILL, or that node's own port"
@@ -55,7 +50,7 @@ def _runs_at_home(entry: CommandEntry, kind: str, server: Server) -> bool:
 
 def refusal(entry: CommandEntry, argv: list[bytes], server: Server, session: Session) -> ErrorReply | None:
     is_in_transaction, is_spread = session.queue is not None, server.is_spread(session.database)
-    kind = command_kind(entry, argv, server, is_in_transaction)
+    kind = command_kind(entry, argv, is_in_transaction)
     if kind and (is_spread or not _runs_at_home(entry, kind, server)):
         what, reason = ("{}", _UNBLOCK) if entry.name == "client|unblock" else _REASONS[kind]
         what = what.format(entry.name.upper().replace("|", " "))

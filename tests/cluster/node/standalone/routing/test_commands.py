@@ -97,9 +97,8 @@ def test_listings_and_flushes_cover_all_shards(client):
         ("MSETNX a 1 b 2", b"{hash tag}"),
         ("MONITOR", b"own port"),
         ("PSYNC ? -1", b"own port"),
-        ("CLIENT TRACKING ON", b"cluster client"),
+        ("CLIENT TRACKING ON BCAST", b"cluster client"),
         ("SSUBSCRIBE c", b"Use SUBSCRIBE"),
-        ("PSUBSCRIBE __keyspace@0__:*", b"own port"),
         ("(route) multi", b"unknown command"),
         ("EVAL redis.call('SET','a',1) 0", b"declared keys"),
         ("EVAL redis.call('SET','b',1) 1 f", b"declared keys"),
@@ -167,7 +166,7 @@ def test_a_blocked_client_holds_its_later_requests_and_pops_nothing_after_leavin
 def test_subscribers_of_all_nodes_get_messages_and_are_counted(cluster, client):
     subscribers = [cluster.plain(host) for host in cluster.hosts]
     assert all(each.call("SUBSCRIBE", "c") == [b"subscribe", b"c", 1] for each in subscribers)
-    assert ask(client, "PUBSUB NUMSUB c", "PUBSUB CHANNELS", "PUBLISH c m") == [[b"c", 7], [b"c"], 1]
+    assert ask(client, "PUBSUB NUMSUB c", "PUBSUB CHANNELS", "PUBLISH c m") == [[b"c", 7], [b"c"], 7]
     assert all(each.reply() == [b"message", b"c", b"m"] for each in subscribers)
     assert b"only (P|S)SUBSCRIBE" in subscribers[0].call("GET", "a")
 

@@ -28,30 +28,41 @@ def publish(cluster, message):
     cluster.plain().call("PUBLISH", "c", message)
 
 
-def test_patterns_are_refused_while_they_match_enabled_notifications(cluster):
-    both, neither = (
-        {"*", "*:expired", "__*", "?_key*", r"[^a]\_k*"},
-        {"news.*", "__mine*", "?", "?_keyspace@16*"},
-    )
-    keyspace, keyevent = (
-        {"*.news", "*:del", "?_keyspace@0__:k", "?_keyspace@15*"},
-        {"_[_]keyevent@0__:expired"},
-    )
-    for classes, expected in (("", set()), ("KE", set()), ("Ex", both | keyevent), ("Kx", both | keyspace)):
-        config_set(cluster.hosts, "notify-keyspace-events", classes)
-        patterns = sorted(both | neither | keyspace | keyevent)
-        assert {
-            each for each in patterns if b"own port" in cluster.plain().call("PSUBSCRIBE", each)
-        } == expected
+def test_publish_counts_the_subscribers_of_all_nodes_for_clients_of_one_address(cluster, entry):
+    publisher, direct = cluster.plain(), cluster.client(cluster.shards[0].host)
+    first, second = subscribe(cluster, entry), subscribe(cluster, cluster.shards[0])
+    assert publisher.call("PUBLISH", "c", "m") == 2
+    cluster.plain(cluster.shards[1]).call("PSUBSCRIBE", "c*")
+    assert (publisher.call("PUBLISH", "c", "m"), publisher.call("PUBLISH", "d", "m")) == (3, 0)
+    assert direct.call("PUBLISH", "c", "m") == 1
+    key = cluster.key_on(cluster.shards[2])
+    assert publisher.call("EVAL", "return redis.call('PUBLISH', 'c', 'm')", 1, key) == 3
+    assert ask(publisher, "MULTI", f"GET {key}", "PUBLISH c m", "EXEC")[-1] == [None, 3]
+    cluster.client(cluster.shards[2].host).call("SUBSCRIBE", "c")
+    cluster.until(lambda: publisher.call("PUBLISH", "c", "m") == 4, 500)
+    first.link.close()
+    second.link.close()
+    cluster.until(lambda: publisher.call("PUBLISH", "c", "m") == 2, 500)
+    cluster.shards[1].crash()
+    cluster.until(lambda: publisher.call("PUBLISH", "c", "m") == 1, 500)
 
 
-def test_turning_notifications_on_disconnects_those_who_would_get_a_part(cluster, entry):
-    partial, other, direct = cluster.plain(entry), cluster.plain(entry), cluster.client(entry.host)
-    for client, pattern in ((partial, "*:expired"), (other, "news.*"), (direct, "*")):
-        client.call("PSUBSCRIBE", pattern)
-    assert ask(cluster.plain(), "CONFIG SET notify-keyspace-events Ex") == [b"OK"]
-    cluster.until(lambda: partial.is_closed, 100)
-    assert cluster.plain().call("PUBSUB", "NUMPAT") == 2
+def test_a_restarted_node_learns_all_subscriptions(cluster, entry):
+    names = [f"channel{number}" for number in range(3000)]
+    cluster.plain().call("SUBSCRIBE", *names)
+    entry.crash()
+    entry.start()
+    cluster.run(3000)
+    assert set(ask(cluster.plain(entry), *(f"PUBLISH {name} m" for name in names[::100]))) == {1}
+
+
+def test_a_frozen_node_delays_only_the_first_subscribers(cluster, entry):
+    subscribe(cluster, cluster.shards[0])
+    entry.world.pause()
+    for limit_ms in (200, 30):
+        began_ms = cluster.shards[0].world.now_ms()
+        subscribe(cluster, cluster.shards[0])
+        assert cluster.shards[0].world.now_ms() - began_ms < limit_ms
 
 
 @pytest.mark.parametrize("fault", ["freeze", "partition"])
