@@ -89,6 +89,7 @@ def session_fields(server: Server, session: Session) -> list[bytes]:
     user = server.users.get(name)
     flags = b"P" * (user is not None and user.needs_password) + b"T" * session.no_touch
     flags += b"D" * (user is not None and not user.enabled) + b"E" * session.no_evict
+    flags += b"R" * session.origin.by_replica_port
     if session.tracking is not None:
         flags += b"I" + b"L" * session.tracking.ignores_own
     names = session.name, session.lib_name, session.lib_version
@@ -148,6 +149,7 @@ def _resume(server: Server, session: Session, stream: StreamState, fields: list[
     stream.token, name, flags, protocol, session.name, session.lib_name, session.lib_version = fields[:7]
     session.protocol, session.no_touch, session.no_evict = int(protocol), b"T" in flags, b"E" in flags
     session.logged_in = session.authenticated = True
+    session.readonly = b"R" in flags
     if b"I" in flags:  # Tracking every read is safe under OPTIN and OPTOUT too.
         server.tracking.start(session, TrackingMode(ignores_own=b"L" in flags))
     elif session.tracking is not None:

@@ -232,6 +232,8 @@ class ServerNode:
             by_replica_port=kind.is_replica_port,
             is_sentinel=kind.is_sentinel,
         )
+        if kind.is_replica_port and self.cluster is not None:
+            return partial(self.cluster.standalone.accept_reader, origin)
         return partial(ClientConnection, self.clients, origin)
 
     @cached_property

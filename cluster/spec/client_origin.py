@@ -42,7 +42,7 @@ class ClientOrigin(NamedTuple):
     `by_external_port` is True for a connection to cluster-external-port or cluster-external-tls-port.
     `is_standalone` is True for a client of standalone-port or standalone-tls-port, which is not shown that
     there is a cluster. `is_relayed` is True if it connected to that port of another node. `by_replica_port`
-    is True if it connected to standalone-replica-port, where it is served by this node in any role.
+    is True if it connected to standalone-replica-port, where this node serves what it has, in any role.
     `is_sentinel` is True for a client of sentinel-port. In a sharded cluster, a client of standalone-port
     has a `router` on the node that it connected to, and a `stream` on the nodes that run its requests.
     `has_database` is False from a refused SELECT until the next one that succeeds.

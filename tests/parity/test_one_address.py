@@ -187,7 +187,7 @@ class WithinOneSlot:
 
 @pytest.mark.parametrize("name", SEVERAL_CLIENTS)
 def test_several_clients(redis, monkeypatch, name):
-    entries = 3 if name == "blocking" else 1  # PUBLISH counts only the subscribers of its own node.
+    entries = 3 if name == "blocking" else 1  # The subscribers of other nodes are counted slightly late.
     monkeypatch.setattr(multi_client, "StarlingClients", partial(RoutedClients, Routed(), entries, []))
     family = replace(SEVERAL_CLIENTS[name], before=NOTHING, listeners=0, expiring_keys=())
     drive.drive(redis, WithinOneSlot(family), COMMANDS // 2, needs_coverage=False)

@@ -65,6 +65,7 @@ from starling.tools.lib.monitoring.timeline import EventFormatter, describe_even
 from starling.tools.lib.nodes.keyspace import database_sizes
 from starling.tools.lib.nodes.migrations import cancel_failing, cluster_migrations
 from starling.tools.lib.nodes.slots import SLOT_COUNT, show_ranges
+from starling.tools.lib.nodes.standalone import member_address
 from starling.tools.lib.nodes.topology import Cluster, Member, read_view
 lazy from starling.tools.admin.data_check.run import check_data
 
@@ -418,7 +419,9 @@ def hot(
 
     It samples requests with short bursts of MONITOR, works with any eviction policy, and changes no setting.
     """
-    cluster = Cluster(parse_address(where), access, report=print_error, allows_standalone=True)
+    with closing(Client(parse_address(where), access)) as entry:
+        address = member_address(entry, access)
+    cluster = Cluster(address, access, report=print_error, allows_standalone=True)
     with closing(cluster):
         report = find_hot_spots(cluster, _duration(seconds), count, scan)
     if as_json:

@@ -131,7 +131,10 @@ class ClientConnection(WaitingConnection):
     def admit(self, link: Link, stall_check: StallCheck) -> None:
         """Like connected(), for a client that standalone-port may have held for a while."""
         clients, origin, local_address = self._clients, self._origin, link.local_address
-        if (refusal := clients.refusal(origin, link)) is not None:
+        refusal = clients.refusal(origin, link)
+        if origin.by_replica_port and self._router is None and clients.server.is_sharded:
+            refusal = b""  # The cluster has grown during its TLS handshake.
+        if refusal is not None:
             self._apply(_FREE)
             clients.refused += 1
             link.write(refusal)

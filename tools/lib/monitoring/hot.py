@@ -10,12 +10,13 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from threading import Event
 
-from starling.protocol.keyslot import key_slot
+from starling.protocol.spread import ALL_SPREAD, Spread
 from starling.tools.lib.client.connection import Client, checked, show
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.monitoring.sampling import Key, sample_requests
 from starling.tools.lib.nodes.keyspace import count_in_slots, database_sizes, in_database, keys_in_slot
 from starling.tools.lib.nodes.slot_usage import SlotStats, growth, has_metric, slot_stats
+from starling.tools.lib.nodes.spread import spread_of
 from starling.tools.lib.nodes.topology import Cluster, Member
 
 _NODES_AT_ONCE = 64
@@ -72,7 +73,8 @@ def find_hot_spots(cluster: Cluster, duration_s: float, count: int, scan: int) -
     before, started_s = _stats(cluster), time.monotonic()
     rates = _key_rates(cluster, duration_s, report)
     after, elapsed_s = _stats(cluster), time.monotonic() - started_s
-    requests = _by_slot(rates)
+    spread = _spread(cluster)
+    requests = _by_slot(rates, spread)
     per_s = {
         name: {slot: value / elapsed_s for slot, value in growth(before, after, name).items()}
         for name in ("cpu-usec", "network-bytes-in", "network-bytes-out")
@@ -87,10 +89,10 @@ def find_hot_spots(cluster: Cluster, duration_s: float, count: int, scan: int) -
             own = [] if member.is_standalone else [slot for slot in slots if slot in member.slots]
             for slot, keys in zip(own, count_in_slots(client, own), strict=True):
                 report.slots.append(_hot_slot(slot, member, keys, requests.get(slot, 0.0), per_s))
-            hot = [key for key in hottest if key_slot(key.name) in member.slots]
-            report.hot_keys += _describe(client, hot, rates)
+            hot = [key for key in hottest if spread.slot(key.database, key.name) in member.slots]
+            report.hot_keys += _describe(client, hot, rates, spread)
             large = _largest_keys(client, _largest_slots(member, after), count, scan, report)
-            report.large_keys += _describe(client, list(dict.fromkeys([*large, *hot])), rates)
+            report.large_keys += _describe(client, list(dict.fromkeys([*large, *hot])), rates, spread)
         except AdminError as error:
             report.warnings.append(f"keys were not examined: {error}")
     report.slots.sort(key=lambda each: (-ranking[each.slot], each.slot))
@@ -113,7 +115,12 @@ def slot_loads(cluster: Cluster, duration_s: float) -> Mapping[int, float]:
     rates = _key_rates(cluster, duration_s, report)
     if report.warnings:
         raise AdminError(f"{report.warnings[0]}. Set cluster-slot-stats-enabled to measure the load")
-    return _by_slot(rates)
+    return _by_slot(rates, _spread(cluster))
+
+
+def _spread(cluster: Cluster) -> Spread:
+    """Without shards, the hash slots show how the load would divide."""
+    return (not cluster.is_standalone and spread_of(cluster.client(cluster.entry))) or ALL_SPREAD
 
 
 def _stats(cluster: Cluster) -> SlotStats:
@@ -159,10 +166,10 @@ def _key_rates(cluster: Cluster, duration_s: float, report: HotSpots) -> dict[Ke
     return dict(rates)
 
 
-def _by_slot(rates: Mapping[Key, float]) -> dict[int, float]:
+def _by_slot(rates: Mapping[Key, float], spread: Spread) -> dict[int, float]:
     found: dict[int, float] = defaultdict(float)
     for key, rate in rates.items():
-        found[key_slot(key.name)] += rate
+        found[spread.slot(key.database, key.name)] += rate
     return dict(found)
 
 
@@ -218,7 +225,9 @@ def _candidates(client: Client, database: int, budget: int, slots: Iterable[int]
         budget = budget - len(names) if cursor != b"0" else 0
 
 
-def _describe(client: Client, keys: Iterable[Key], rates: Mapping[Key, float]) -> list[NotableKey]:
+def _describe(
+    client: Client, keys: Iterable[Key], rates: Mapping[Key, float], spread: Spread
+) -> list[NotableKey]:
     found = []
     for key in keys:
         # Any error reply, such as ASK for a key that has just moved, leaves the field empty.
@@ -227,7 +236,7 @@ def _describe(client: Client, keys: Iterable[Key], rates: Mapping[Key, float]) -
             NotableKey(
                 key=key.name,
                 database=key.database,
-                slot=key_slot(key.name),
+                slot=spread.slot(key.database, key.name),
                 node=show(client.address),
                 type=kind.decode(errors="replace") if isinstance(kind, bytes) else "none",
                 bytes=size if isinstance(size, int) else 0,

@@ -15,6 +15,7 @@ from starling.cluster.node.clients.router import RequestRouter
 from starling.cluster.node.clients.stalls import GAVE_UP_MS, StallCheck
 from starling.cluster.node.standalone.routing.dispatch import FOR_SHARD, Dispatcher, has_old_owner
 from starling.cluster.node.standalone.routing.pipeline import Pipeline
+from starling.cluster.node.standalone.routing.replica_reads import first_node_id
 from starling.cluster.node.standalone.routing.request import Request, compound
 from starling.cluster.node.standalone.routing.scripts import attach_script
 from starling.cluster.node.standalone.routing.splitting import is_splittable, run_split, sets_values
@@ -138,12 +139,16 @@ class RoutedClient(RequestRouter):
             return False
         if server.lacks_shared_state and server.sharing is not None:
             return False
+        if session.readonly and entry.writes:  # It is a client of standalone-replica-port.
+            return False
         user = session.restricted_user
         if user is not None and not user.allows(entry.spec, argv):
             return False
         slot = entry.slot(argv) if server.is_spread(session.database) else HOME_SLOT
         if slot >= 0:
             request = Request(argv, slot, entry.may_replicate)
+            if session.readonly:
+                request.node_id = first_node_id(server, session)
             if entry.runs_scripts and not attach_script(self._server, request, entry, argv):
                 return False
         elif is_splittable(entry, argv) and (

@@ -14,6 +14,7 @@ from starling.cluster.node.standalone.routing.info import info
 from starling.cluster.node.standalone.routing.keyspace import ON_ALL_KEYS
 from starling.cluster.node.standalone.routing.pipeline import Pipeline
 from starling.cluster.node.standalone.routing.refusals import refusal
+from starling.cluster.node.standalone.routing.replica_reads import first_node_id, write_refusal
 from starling.cluster.node.standalone.routing.request import Options, Procedure, Request, compound
 from starling.cluster.node.standalone.routing.splitting import run_split
 from starling.cluster.node.standalone.routing.subscribing import Subscribing
@@ -72,7 +73,9 @@ class Dispatcher:
             return _ISOLATED
         if entry.name == "client|tracking" and argv[2].lower() == b"on" and has_old_owner(self._tunnels.core):
             return _OLD_OWNER
-        return refusal(entry, argv, self._tunnels.server, self._session)
+        return write_refusal(self._tunnels.core, self._session, entry) or refusal(
+            entry, argv, self._tunnels.server, self._session
+        )
 
     def forward(self, entry: CommandEntry, argv: list[bytes], queued: Queue) -> bool:
         session = self._session
@@ -113,7 +116,8 @@ class Dispatcher:
             self._blocks, self._session.waiting = False, FOR_SHARD
         if self._session.last_command == "select":
             self._pipeline.database_changed()
-        if self._session.last_command.startswith(_CHANGE_SESSION) and self._session.authenticated:
+        name = self._session.last_command
+        if name.startswith(_CHANGE_SESSION) and name != "client|caching" and self._session.authenticated:
             for stream in self._pipeline.streams.values():
                 stream.resume(session_fields(self._tunnels.server, self._session))
                 stream.flush()
@@ -142,6 +146,8 @@ class Dispatcher:
             return ON_ALL_KEYS[name](tunnels, argv)
         if name in broadcast.ON_ALL_NODES:
             return broadcast.on_all_nodes(self._survey, name, argv)
+        if name == "role" and self._session.origin.by_replica_port:
+            return None
         if name == "info":
             return info(self._survey, self._session, argv)
         if name in broadcast.ON_ANY_PRIMARY:
@@ -162,6 +168,8 @@ class Dispatcher:
         if session.slot == SEVERAL_SLOTS:
             return compound(run_split(entry, argv, self._pipeline.owner_ids()), argv)
         request = Request(argv, session.slot, entry.may_replicate)
+        if session.readonly and session.slot != NO_KEYS:
+            request.node_id = first_node_id(self._tunnels.server, session)
         if entry.runs_scripts:
             if not scripts.attach_script(self._tunnels.server, request, entry, argv):
                 return compound(scripts.fetch_and_run(self._survey, request), argv)

@@ -18,7 +18,12 @@ _DATABASE: Final = re.compile(rb"^db(\d+):(keys=.*)\r$", re.MULTILINE)
 
 def info(survey: Survey, session: Session, argv: list[bytes]) -> Procedure:
     """Clients check their connections with INFO, so it does without a shard that is down, and says so."""
-    first_id, reply = yield from ask_any_primary(survey, argv)
+    if session.origin.by_replica_port:
+        me = survey.tunnels.core.me
+        (part,) = yield from survey.ask(argv, [me.node_id], insists=True)
+        first_id, reply = me.primary_id or me.node_id, part.reply
+    else:
+        first_id, reply = yield from ask_any_primary(survey, argv)
     if is_error(reply) or not (section := _SECTION.search(text := decode(reply))):
         return reply
     others = [

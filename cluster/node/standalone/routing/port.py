@@ -26,7 +26,7 @@ _TICK_MS: Final = 1000
 
 
 def _is_client(origin: ClientOrigin) -> bool:
-    return origin.is_standalone and origin.stream is None and not origin.by_replica_port
+    return origin.is_standalone and origin.stream is None
 
 
 class RoutingPort(RelayPort):
@@ -129,6 +129,13 @@ class RoutingPort(RelayPort):
         if not core.shared.is_current:
             return f"this node may lack shared changes, and waits for {core.shared.waits_for}"
         return ""
+
+    def accept_reader(self, origin: ClientOrigin) -> Endpoint:
+        """Returns the handler for a new connection to standalone-replica-port."""
+        if not self._server.is_sharded:
+            return ClientConnection(self._clients, origin)
+        self._need_key()
+        return ClientConnection(self._clients, origin, RoutedClient(self._routed))
 
     def _serve_here(self, client: StandaloneClient) -> None:
         if not self._server.is_sharded:

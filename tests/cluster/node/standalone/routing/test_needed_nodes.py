@@ -92,3 +92,18 @@ def test_a_lost_primary_counts_only_with_what_it_had_confirmed(cluster):
     cluster.shards[1].crash()
     cluster.run(50)
     assert ask(client, "WAIT 1 0", "WAITAOF 1 1 0", "WAITAOF 1 1 0") == [1, [0, 0], [1, 1]]
+
+
+def test_info_counts_the_keys_of_all_shards_that_answer():
+    cluster = Routed()
+    client, keys = cluster.plain(), cluster.shard_keys()
+    ask(client, *(f"SET {key} 1" for key in keys), "SELECT 2", f"SET {keys[2]} 1 EX 100", "SELECT 0")
+    cluster.run(1000)
+    fields = client.info()
+    assert fields["db0"] == "keys=3,expires=0,avg_ttl=0,subexpiry=0"
+    assert fields["db2"].startswith("keys=1,expires=1,avg_ttl=9")
+    assert "keyspace_missing_shards" not in fields
+    cluster.shards[2].world.pause()
+    assert client.call("INFO", "keyspace") == (
+        b"# Keyspace\r\ndb0:keys=2,expires=0,avg_ttl=0,subexpiry=0\r\nkeyspace_missing_shards:1\r\n"
+    )
