@@ -5,6 +5,7 @@ import pytest
 from starling.protocol.gossip.capabilities import GROWTH
 from starling.protocol.keyslot import key_slot
 from starling.tools.sim.nodes.cluster import PORT
+from tests.cluster.node.endpoints import Connection
 from tests.cluster.node.simulated import config_set, restart
 from tests.cluster.node.standalone.routing.cluster import Routed, ask, replica_of
 
@@ -28,7 +29,7 @@ def events(cluster, listener):
 def test_every_node_gets_each_event_of_all_shards_once():
     cluster = Routed(6, replicas=1, **EVENTS)
     listeners, keys = [listen(cluster, host) for host in cluster.hosts], cluster.shard_keys()
-    direct = cluster.client(cluster.shards[1].host)
+    direct = Connection(cluster, cluster.shards[1])
     direct.call("SUBSCRIBE", "__keyevent@0__:set")
     ask(cluster.plain(), *(f"SET {key} 1 PX 50" for key in keys))
     cluster.run(500)
@@ -84,7 +85,7 @@ def test_a_move_key_by_key_has_no_events_of_its_own():
     assert target.call("CLUSTER", "SETSLOT", slot, "IMPORTING", source.node_id) == b"OK"
     assert source.call("CLUSTER", "SETSLOT", slot, "MIGRATING", target.node_id) == b"OK"
     ask(writer, f"INCR {key}")
-    assert cluster.client(source.host).call("MIGRATE", target.host, PORT, key, 0, 5000) == b"OK"
+    assert Connection(cluster, source).call("MIGRATE", target.host, PORT, key, 0, 5000) == b"OK"
     ask(writer, f"DEL {key}")
     assert events(cluster, listener) == [f"del {key}", f"incrby {key}"]
 
@@ -104,9 +105,9 @@ def test_a_handover_keeps_the_listeners_and_a_crash_disconnects_them_once():
     new.crash()
     cluster.until(lambda: listener.is_closed, 500)
     listener = listen(cluster, cluster.shards[0])
-    writer.call("INCR", key)
     new.start()
     cluster.run(3000)
+    assert writer.call("INCR", key) == count + 1
     assert events(cluster, listener) == [f"incrby {key}"]
     assert not (listener.is_closed or bystander.is_closed)
 
