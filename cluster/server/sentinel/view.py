@@ -65,7 +65,7 @@ def view_of(core: Core, origin: ClientOrigin) -> View | None:
     owner, by_tls = core.owners[HOME_SLOT], origin.by_tls
     if owner is None:
         return None
-    is_cut_off = not core.voters.can_reach_majority()
+    is_cut_off = not core.voters.let_me_serve()
     # This node relays to a primary that has no standalone-port, or has not reported it yet.
     entrance = owner if owner.standalone_ports.for_writes(by_tls=by_tls) else core.me
     has_reported = owner is core.me or owner.relay_key is not None

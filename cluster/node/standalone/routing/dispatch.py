@@ -69,7 +69,7 @@ class Dispatcher:
 
     def refusal(self, entry: CommandEntry, argv: list[bytes]) -> ErrorReply | None:
         is_login = entry.name == "auth" or (entry.name == "hello" and len(argv) > 4)
-        if is_login and not self._tunnels.core.voters.can_reach_majority():
+        if is_login and not self._tunnels.core.voters.let_me_serve():
             return _ISOLATED
         if entry.name == "client|tracking" and argv[2].lower() == b"on" and has_old_owner(self._tunnels.core):
             return _OLD_OWNER

@@ -106,7 +106,7 @@ class RoutingPort(RelayPort):
     def _check_subscribers(self) -> None:
         """After a long silence, the nodes that have dropped messages may be gone."""
         now_ms, publications = self.world.now_ms(), self._server.publications
-        if not self._core.voters.can_reach_majority():
+        if not self._core.voters.let_me_serve():
             publications.disconnect_routed(now_ms)
         elif now_ms - self._checked_ms > _TICK_MS + self._options.cluster_node_timeout:
             publications.disconnect_routed(self._checked_ms + _TICK_MS)
@@ -124,7 +124,7 @@ class RoutingPort(RelayPort):
             return "this node has not joined a cluster"
         if not core.management.is_managed:
             return "standalone-port needs a self-managing cluster, so set cluster-shards"
-        if not core.voters.can_reach_majority():
+        if not core.voters.let_me_serve():
             return "this node cannot reach a majority of the primaries"
         if not core.shared.is_current:
             return f"this node may lack shared changes, and waits for {core.shared.waits_for}"
