@@ -93,7 +93,9 @@ def test_sentinel_clients_and_caches_follow_a_failover_of_the_home_shard(cluster
     with pytest.raises(redis.ReadOnlyError):
         reader.set("a", 2)
 
-    port = redis.Redis(HOST, cluster.primary_of(next(filter(is_elsewhere(cluster), KEYS)), db=1).sentinel_port)
+    port = redis.Redis(
+        HOST, cluster.primary_of(next(filter(is_elsewhere(cluster), KEYS)), db=1).sentinel_port
+    )
     events = port.pubsub()
     events.subscribe("+switch-master")
     events.get_message(timeout=60)
