@@ -139,6 +139,7 @@ class Condition:
       current.
     - `shape`, `zone`, `balance`: its directives. `ordinal` is its cluster-ordinal plus 1.
     - `busy_with`, `attached_step`, `in_sync`, `is_migrating`: as in the planner's Member.
+    - `databases`: its number of databases, or 0 from release 2.0.
     """
 
     stored_term: int
@@ -155,6 +156,7 @@ class Condition:
     is_migrating: bool
     step: StepResult
     shared: SharedStatus = NOTHING_SHARED
+    databases: int = 0
 
 
 @value
@@ -278,8 +280,8 @@ AUTOPILOT_LAYOUTS: Final = {
             "condition": _CONDITION,
             "usage": USAGE,
         },
-        added={"condition.shared": _SHARED_STATUS},
-        nested_defaults={"condition.shared": NOTHING_SHARED},
+        added={"condition.shared": _SHARED_STATUS, "condition.databases": U32},
+        nested_defaults={"condition.shared": NOTHING_SHARED, "condition.databases": 0},
     ),
     64: Layout(
         StepCommand, {"term": VERSION, "step": STEP, "request": enumeration(Request), "clock_ms": U64}

@@ -11,7 +11,7 @@ from starling.cluster.core.coordination.polling import Polling
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import parts
 from starling.protocol.gossip.autopilot_state import Shape, Step
-from starling.protocol.gossip.capabilities import GROWTH, ONE_DATABASE
+from starling.protocol.gossip.capabilities import GROWTH
 from starling.protocol.gossip.health import NodeHealth
 from starling.protocol.gossip.slotset import ALL_SLOTS
 from starling.protocol.values import component
@@ -85,8 +85,9 @@ class Observer:
         return "the list of voters has yet to be converted after the upgrade" if is_old else ""
 
     def _databases(self) -> int:
-        has_one = any(peer.supports(ONE_DATABASE) for peer in self._members.others)
-        return 1 if has_one else self._env.settings.databases
+        reports = filter(None, map(self._polling.last_report, self._members.ids))
+        counts = filter(None, (each.condition.databases for each in reports))
+        return min(counts, default=self._env.settings.databases)
 
     def is_failing_over(self) -> bool:
         """Returns whether some voter has voted to replace a node that we still take for a primary, or a
@@ -141,6 +142,7 @@ class Observer:
             liveness=Liveness.DOWN if peer.failed else Liveness.UNSURE,
             down_ms=self._env.now_ms - peer.failed_since_ms if peer.failed else 0,
             knows_growth=peer is self._members.me or knows_growth,
+            is_voter=peer.node_id in self._voters,
         )
         if report is None:
             return member

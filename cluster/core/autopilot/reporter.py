@@ -123,6 +123,7 @@ class Reporter:
             is_migrating=self.is_migrating or (self.is_importing and bool(self._management.spread)),
             step=participant.result,
             shared=self._shared.store.status,
+            databases=settings.databases,
         )
 
     def _busy_with(self) -> str:

@@ -71,6 +71,7 @@ class Member:
     usage: Usage = NO_USAGE
     busy_with: str = ""
     knows_growth: bool | None = True
+    is_voter: bool = True
 
 
 @value

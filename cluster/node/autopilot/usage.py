@@ -30,7 +30,6 @@ from starling.cluster.node.runtime.background import Background
 from starling.cluster.node.world import World
 from starling.cluster.server.migration.slot_keys import slot_counter, used_databases
 from starling.cluster.server.server import Server
-from starling.cluster.store.keyspace import Keyspace
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.usage import METRICS, Metric, Usage, Weights
 from starling.protocol.keyslot import SLOTS
@@ -294,23 +293,20 @@ class UsageMeter:
 
     def with_keys(self, slots: Iterable[int]) -> Iterator[int]:
         """Yields those of the slots that have keys, or had some when they were last measured."""
-        count, has_whole = slot_counter(self._databases(are_spread=True)), self._spread.has_whole
+        count, has_whole = slot_counter(self._server.spread_databases()), self._spread.has_whole
         return (
             slot for slot in slots if slot in self.sizes or count(slot) or (has_whole and slot == HOME_SLOT)
         )
 
-    def _databases(self, *, are_spread: bool) -> list[Keyspace]:
-        server = self._server
-        return [each for index, each in enumerate(server.databases) if server.is_spread(index) == are_spread]
-
     def measure(self, slot: int) -> Generator[None, None, int]:
         """Measures a slot in steps, updates `sizes`, and returns its bytes."""
         size_bytes = 0
-        for database in used_databases(self._databases(are_spread=True)):
-            size_bytes += yield from measure_slot(database, slot)
-        for database in used_databases(self._databases(are_spread=False)) if slot == HOME_SLOT else ():
-            for table in filter(database.slot_count, range(SLOTS)):
-                size_bytes += yield from measure_slot(database, table)
+        for database in used_databases(self._server.databases):
+            if self._server.is_spread(database.index):
+                size_bytes += yield from measure_slot(database, slot)
+            elif slot == HOME_SLOT:
+                for table in filter(database.slot_count, range(SLOTS)):
+                    size_bytes += yield from measure_slot(database, table)
         if size_bytes and slotset.contains(self._owned, slot):
             self.sizes[slot] = size_bytes
         else:

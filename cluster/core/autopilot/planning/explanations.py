@@ -122,8 +122,8 @@ def _zone_warnings(survey: Survey) -> Iterator[str]:
     if not survey.members_vote:
         shards = len(survey.final) + survey.unstarted
         yield from _crowded_zones(survey, survey.primaries_in_zone, shards, "primaries")
-    elif not any(map(survey.surplus, survey.final)):
-        voters = Counter(zone for shard in survey.final for zone in shard.zones)
+    elif not (survey.retiring or any(map(survey.surplus, survey.final))):
+        voters = Counter(each.zone for shard in survey.kept for each in shard.placed if each.is_voter)
         if voters.total() >= VOTERS_MIN and not survey.unstarted:
             yield from _crowded_zones(survey, voters, voters.total(), "voters")
 

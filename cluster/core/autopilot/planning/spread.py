@@ -11,6 +11,7 @@ it:
 The measure therefore ignores roles, and a failover never changes it. Nodes without a zone count as one zone.
 
 With fewer than three shards the members vote, so the limit applies to them: no zone may have half of them.
+One member of a second shard has no vote. It counts all the same, so that the limit holds whichever that is.
 """
 
 from __future__ import annotations

@@ -1,5 +1,7 @@
 """Tests for the choice of the slots of a move."""
 
+import pytest
+
 from starling.cluster.node.autopilot.slot_choice import ShardSlots, choose_slots, summarize
 from starling.protocol.gossip.slotset import from_ranges
 from starling.protocol.gossip.usage import MOVE_BYTES_MAX, Metric, Movable, Move
@@ -62,3 +64,14 @@ def test_the_summary_leaves_out_slots_that_cannot_move():
     summary = summarize(ShardSlots(OWNED, weights, {104: MOVE_BYTES_MAX + 1}, {101, 102}), 3)
     assert (summary.slots, summary.total, summary.heaviest_slot, summary.heaviest) == (110, 1000, 104, 700)
     assert (summary.movable, summary.rested) == (Movable(9, 91), Movable(5, 200))
+
+
+@pytest.mark.parametrize("metric", [Metric.SLOTS, Metric.MEMORY])
+def test_the_slot_of_the_whole_databases_never_moves(metric):
+    sizes = {0: 500, 1: 10, 2: 10}
+    slots = ShardSlots(0b111, sizes, sizes, is_home=True)
+    move = Move(metric, 1000, max_bytes=1000, may_empty=True, max_slot_bytes=1000)
+    assert sorted(choose_slots(slots, 0, move)) == [1, 2]
+    only_home = ShardSlots(1, {0: 500}, {0: 500}, is_home=True)
+    assert choose_slots(only_home, 0, move) == []
+    assert summarize(only_home, 0).movable == Movable()
