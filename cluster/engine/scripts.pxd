@@ -52,7 +52,7 @@ cdef class ScriptCalls:
     cdef RunningScript _begin(self, Context ctx, bytes name, frozenset flags, bint is_function,
                               bint reads_only)
     cdef _end(self)
-    cdef _check(self, frozenset flags, Session session, bint reads_only)
+    cdef _check(self, bytes name, frozenset flags, Session session, bint reads_only)
     @cython.locals(client=Session, session=Session)
     cdef _inherit_client(self, Context ctx)
     @cython.locals(entry=CommandEntry)

@@ -286,7 +286,7 @@ class ScriptCalls:
         self, ctx: Context, name: bytes, flags: frozenset[str] | None, is_function: bool, reads_only: bool
     ) -> RunningScript:
         server = self._server
-        self._check(flags, ctx.session, reads_only)
+        self._check(name, flags, ctx.session, reads_only)
         running = self._running
         running.reset(name, ctx.argv, is_function)
         running.began_ns = server.clock.stopwatch_ns()
@@ -320,7 +320,7 @@ class ScriptCalls:
         finally:
             self.protocol = protocol
 
-    def _check(self, flags: frozenset[str] | None, session: Session, reads_only: bool) -> None:
+    def _check(self, name: bytes, flags: frozenset[str] | None, session: Session, reads_only: bool) -> None:
         """Raises CommandError if the script's shebang flags forbid running it here: in a spread database, on
         a stale replica, or through a read-only command such as EVAL_RO.
         """
@@ -329,7 +329,7 @@ class ScriptCalls:
             if server.is_spread(session.database):
                 raise CommandError("ERR Can not run script on cluster, 'no-cluster' flag is set.")
             session.slot = _SEVERAL_SLOTS
-            server.shard_log.add(NO_CLUSTER, session.last_command, session, [])
+            server.shard_log.add(NO_CLUSTER, session.last_command, session, [], name)
         is_stale = self._replication.is_stale if self._view is None else self._view.is_stale
         if is_stale and not server.options.replica_serve_stale_data and not _declares(flags, "allow-stale"):
             raise CommandError(STALE)
@@ -498,7 +498,7 @@ class ScriptCalls:
         is_listed = slot is not None and slot == self._declared_slot(running.argv)
         if not server.is_spread(client.database):
             if not is_listed:
-                server.shard_log.add(KEYLESS_IN_SCRIPT, entry.name, client, [])
+                server.shard_log.add(KEYLESS_IN_SCRIPT, entry.name, client, [], running.name)
             return SCRIPT_LEFT_SLOT if is_routed and server.is_sharded and entry.name == "flushall" else None
         if is_listed:
             core = server.core
@@ -517,9 +517,11 @@ class ScriptCalls:
         self._has_left_slot = slot != declared or declared == _SEVERAL_SLOTS
         log = self._server.shard_log
         # Declared keys in several slots have a row of their own.
-        if self._has_left_slot and declared != _SEVERAL_SLOTS and not log.count(UNDECLARED_KEY, entry.name):
+        if not self._has_left_slot or declared == _SEVERAL_SLOTS:
+            return
+        if not log.count(UNDECLARED_KEY, entry.name, self._context.client.database, running.name):
             keys = [key for key in entry.keys(argv) if key_slot(key) != declared]
-            log.add(UNDECLARED_KEY, entry.name, self._context.client, keys)
+            log.add(UNDECLARED_KEY, entry.name, self._context.client, keys, running.name)
 
     def may_call(self, argv: list[bytes]) -> bool | None:
         """Implements redis.acl_check_cmd(): returns whether the script's ACL user may run the command, or

@@ -7,7 +7,7 @@ from starling.protocol.keyslot cimport key_slot
 
 cdef int _SEVERAL_SLOTS
 cdef str _CROSS_SLOT, _MULTI_SET, _SPLIT
-cdef frozenset _SPLITTABLE
+cdef frozenset _SPLITTABLE, _SCRIPT_CALLS, _WITH_SOURCE
 
 
 cpdef str slots_kind(CommandEntry entry)
@@ -15,7 +15,8 @@ cpdef str slots_kind(CommandEntry entry)
 cpdef str command_kind(CommandEntry entry, list argv, bint is_in_transaction)
 @cython.locals(kind=str)
 cpdef log_command(Server server, Session session, CommandEntry entry, list argv)
-@cython.locals(kind=str)
+@cython.locals(kind=str, script=bytes)
 cpdef log_slots(Server server, Session session, CommandEntry entry, list argv)
+cdef bytes _script_name(Server server, str command, bytes argument)
 @cython.locals(kind=str, is_counted=cython.bint, keys=list, argv=list, entry=CommandEntry)
 cpdef log_queued(Server server, CommandTable table, Session session)

@@ -1,20 +1,24 @@
 """Decides whether one address refuses a request on a sharded cluster.
 
-The routing turns the answer into an error. A node without shards records it for SHARDLOG instead, and so do
-the scripts and handlers that have a rule of their own, at the place where shards refuse.
+The routing turns the answer into an error. In a whole database, a node records it for SHARDLOG instead, and
+so do the scripts and handlers that have a rule of their own, at the place where shards refuse.
 """
 
 from __future__ import annotations
 
+from hashlib import sha1
 from typing import Final
 
 from starling.cluster.engine.command_table import CommandEntry, CommandTable, is_custom
 from starling.cluster.server.server import Server
+from starling.cluster.server.shard_log import TEXT_BYTES_MAX
 from starling.cluster.session.session import SEVERAL_SLOTS, Session
 from starling.cluster.spec import shard_limits as limits
 from starling.cluster.spec.shard_limits import CROSS_SLOT, MULTI_SET, SPLIT, SPLITTABLE
 from starling.protocol.keyslot import key_slot
 
+_WITH_SOURCE = frozenset(("eval", "eval_ro"))
+_SCRIPT_CALLS = _WITH_SOURCE | {"evalsha", "evalsha_ro", "fcall", "fcall_ro"}
 _SEVERAL_SLOTS = SEVERAL_SLOTS
 _CROSS_SLOT, _MULTI_SET, _SPLIT, _SPLITTABLE = CROSS_SLOT, MULTI_SET, SPLIT, SPLITTABLE
 """C constants in the compiled build."""
@@ -60,17 +64,29 @@ def log_command(server: Server, session: Session, entry: CommandEntry, argv: lis
 def log_slots(server: Server, session: Session, entry: CommandEntry, argv: list[bytes]) -> None:
     """Takes a request that has used several slots, which need not be those of its own keys."""
     kind = slots_kind(entry)
-    if kind is _CROSS_SLOT and (entry.slot(argv) != _SEVERAL_SLOTS or entry.name == "sunsubscribe"):
-        return
-    if not server.shard_log.count(kind, entry.name):
-        server.shard_log.add(kind, entry.name, session, _in_two_slots(entry.keys(argv)))
+    script = b""
+    if kind is _CROSS_SLOT:
+        if entry.slot(argv) != _SEVERAL_SLOTS or entry.name == "sunsubscribe":
+            return
+        if entry.name in _SCRIPT_CALLS:
+            script = _script_name(server, entry.name, argv[1])
+    if not server.shard_log.count(kind, entry.name, session.database, script):
+        server.shard_log.add(kind, entry.name, session, _in_two_slots(entry.keys(argv)), script)
+
+
+def _script_name(server: Server, command: str, argument: bytes) -> bytes:
+    """Returns a script's SHA1, or a function's name."""
+    if command not in _WITH_SOURCE:
+        return argument[:TEXT_BYTES_MAX]
+    cached = server.scripting.scripts.find_by_source(argument)
+    return sha1(argument).hexdigest().encode() if cached is None else cached.name
 
 
 def log_queued(server: Server, table: CommandTable, session: Session) -> None:
     """Takes a transaction across slots before it runs."""
     assert session.queue is not None
     kind = limits.WATCH if session.watched else limits.TRANSACTION
-    is_counted = server.shard_log.count(kind, "exec")
+    is_counted = server.shard_log.count(kind, "exec", session.database, b"")
     keys = [] if is_counted else [key for _, key in session.watched]
     for argv in session.queue:
         entry = table.find(argv)

@@ -11,6 +11,7 @@ from starling.cluster.server.context import Context
 from starling.cluster.server.server import Server
 from starling.cluster.session.session import Kind, Session
 from starling.cluster.spec.errors import NOT_AN_INTEGER, CommandError
+from starling.cluster.spec.shard_limits import TWO_DATABASES
 from starling.cluster.store.keyspace import Keyspace
 from starling.cluster.store.values.integers import parse_integer
 from starling.protocol.resp.types import ErrorReply
@@ -81,13 +82,15 @@ def index_to_select(ctx: Context, text: bytes) -> int:
     if index != 0:
         _check_available(ctx, "SELECT")
     database(ctx, index)
-    if ctx.server.is_sharded and (ctx.session.queue is not None or ctx.server.runner.is_nested()):
+    if index != ctx.db.index and (ctx.session.queue is not None or ctx.server.runner.is_nested()):
         check_same_kind(ctx, index, "SELECT in a transaction or script")
     return index
 
 
 def check_same_kind(ctx: Context, index: int, action: str) -> None:
-    """Raises CommandError if a key of database `index` may be on another shard than in the selected one."""
+    """Raises CommandError if a key of database `index` may be on another shard than in the selected one.
+    If both are whole, SHARDLOG records that they must stay together.
+    """
     server = ctx.server
     if server.is_spread(index) != server.is_spread(ctx.db.index) and ctx.session.kind is not Kind.PRIMARY:
         spread, whole = (index, ctx.db.index) if server.is_spread(index) else (ctx.db.index, index)
@@ -95,6 +98,9 @@ def check_same_kind(ctx: Context, index: int, action: str) -> None:
             f"ERR {action} cannot combine database {spread}, which is spread over the shards, with database "
             f"{whole}, which is whole"
         )
+    if index != ctx.db.index and not server.is_spread(index):
+        pair = b"%d %d" % (ctx.db.index, index)
+        server.shard_log.add(TWO_DATABASES, ctx.session.last_command, ctx.client, [], pair)
 
 
 def set_has_database(session: Session, *, has_database: bool) -> None:

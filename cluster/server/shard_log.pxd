@@ -11,6 +11,7 @@ cdef class Row:
     cdef readonly long long count, last_ms
     cdef readonly int database
     cdef readonly list keys, client
+    cdef readonly bytes detail
 
 
 @cython.final
@@ -21,6 +22,7 @@ cdef class ShardLog:
     cdef public long long cross_slot_requests
     cdef int _row_count
 
-    @cython.locals(rows=dict, row=Row)
-    cpdef bint count(self, str kind, str command) except -1
-    cpdef add(self, str kind, str command, Session client, list keys)
+    @cython.locals(by_command=dict, rows=list, row=Row)
+    cpdef bint count(self, str kind, str command, int database, bytes detail) except -1
+    @cython.locals(database=int)
+    cpdef add(self, str kind, str command, Session client, list keys, bytes detail=*)

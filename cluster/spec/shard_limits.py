@@ -24,6 +24,8 @@ ONE_NODE: Final = "one-node"
 CUSTOM: Final = "custom-without-keys"
 SWAPDB: Final = "swapdb"
 SEARCH_DATABASE: Final = "search-database"
+TWO_DATABASES: Final = "two-databases"
+"""Such a request is refused only if one of its databases is spread and the other is whole."""
 SPLIT: Final = "split"
 """One address splits such a request by slot, so only a cluster client is refused."""
 

@@ -102,7 +102,7 @@ def swapdb(ctx: Context, index1: bytes, index2: bytes) -> Reply:
     one, other = database(ctx, first), database(ctx, second)
     if may_refuse and (ctx.server.is_spread(first) or ctx.server.is_spread(second)):
         raise CommandError("ERR SWAPDB is not allowed for a database that is spread over the shards")
-    ctx.server.shard_log.add(SWAPDB, "swapdb", ctx.client, [])
+    ctx.server.shard_log.add(SWAPDB, "swapdb", ctx.client, [], b"%d %d" % (first, second))
     one.swap(other)
     for each in (one, other):
         ctx.database_replaced(each)

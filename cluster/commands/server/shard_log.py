@@ -5,7 +5,8 @@ from __future__ import annotations
 from starling.cluster.commands.helptext import help_of
 from starling.cluster.server.context import Context
 from starling.cluster.spec.command import command, container
-from starling.cluster.spec.errors import CommandError
+from starling.cluster.spec.errors import SYNTAX, CommandError
+from starling.cluster.spec.shard_limits import TWO_DATABASES
 from starling.protocol.resp.types import OK, Reply
 
 _FLAGS = "ADMIN NOSCRIPT LOADING STALE"
@@ -19,13 +20,23 @@ def shardlog_help(_ctx: Context) -> Reply:
     return help_of("SHARDLOG")
 
 
-@command("SHARDLOG GET", group="server", since="8.0.0", flags=_FLAGS, tips=("nondeterministic_output",))
-def shardlog_get(ctx: Context) -> Reply:
+@command(
+    "SHARDLOG GET",
+    "[DETAILS]",
+    group="server",
+    since="8.0.0",
+    flags=_FLAGS,
+    tips=("nondeterministic_output",),
+)
+def shardlog_get(ctx: Context, option: bytes | None = None) -> Reply:
     """Lists the requests that this node has served and a sharded cluster would refuse."""
-    if ctx.server.is_sharded:
+    has_details = option is not None
+    if option is not None and option.upper() != b"DETAILS":
+        raise CommandError(SYNTAX)
+    if not ctx.server.spread.has_whole:
         raise CommandError("SHARDED This cluster already has shards")
     log, now_ms = ctx.server.shard_log, ctx.server.clock.monotonic_ms()
-    rows: list[Reply] = [
+    listed: list[Reply] = [
         [
             kind.encode(),
             name.encode(),
@@ -34,11 +45,14 @@ def shardlog_get(ctx: Context) -> Reply:
             row.database,
             [*row.keys],
             *row.client,
+            *[row.detail] * has_details,
         ]
         for kind, by_command in log.rows.items()
-        for name, row in by_command.items()
+        if has_details or kind != TWO_DATABASES
+        for name, rows in by_command.items()
+        for row in rows
     ]
-    return [now_ms - log.since_ms, log.omitted, rows]
+    return [now_ms - log.since_ms, log.omitted, listed]
 
 
 @command("SHARDLOG RESET", group="server", since="8.0.0", flags=_FLAGS)

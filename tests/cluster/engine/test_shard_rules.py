@@ -2,7 +2,7 @@
 
 import pytest
 
-from starling.cluster.server.shard_log import ROWS_MAX, TEXT_BYTES_MAX
+from starling.cluster.server.shard_log import DETAILED_ROWS_MAX, ROWS_MAX, TEXT_BYTES_MAX
 from starling.cluster.spec.shard_limits import MULTI_SET, SPLIT, TRANSACTION
 from starling.protocol.resp.types import ErrorReply
 from tests.cluster.node.standalone.routing.cluster import Routed
@@ -118,6 +118,56 @@ def test_a_row_has_the_first_example_without_values_and_with_short_names():
     assert local.call("SHARDLOG", "GET") == [6000, 0, [row]]
     local.call("CONFIG", "RESETSTAT")
     assert local.call("SHARDLOG", "GET") == [0, 0, []]
+
+
+def details(local):
+    """Returns the kind, command, count, database and detail of each row."""
+    return [(*row[:3], row[4], row[9]) for row in local.call("SHARDLOG", "GET", "DETAILS")[2]]
+
+
+def test_databases_and_scripts_have_their_own_rows():
+    local = Local()
+    first, second = (local.call("SCRIPT", "LOAD", script(f"GET {key}")) for key in "xy")
+    for database in ("0", "1", "1"):
+        local.call("SELECT", database)
+        local.call("SUNION", "a", "b")
+    for name in (first, second, second):
+        local.call("EVALSHA", name, "2", "a", "b")
+    local.call("EVAL", script("GET x"), "2", "a", "b")
+    for name in (first, second):
+        local.call("EVALSHA", name, "0")
+    assert details(local) == [
+        (b"cross-slot", b"sunion", 1, 0, b""),
+        (b"cross-slot", b"sunion", 2, 1, b""),
+        (b"cross-slot", b"evalsha", 1, 1, first),
+        (b"cross-slot", b"evalsha", 2, 1, second),
+        (b"cross-slot", b"eval", 1, 1, first),
+        (b"undeclared-key", b"get", 1, 1, first),
+        (b"undeclared-key", b"get", 1, 1, second),
+    ]
+    assert {len(row) for row in rows(local)} == {9}
+    assert local.raw("SHARDLOG", "GET", "MORE") == b"-ERR syntax error\r\n"
+
+
+def test_requests_in_two_databases_name_both():
+    local = Local()
+    lines = f"MOVE a 2 | COPY a a DB 3 | EVAL {script('SELECT 4')} 0 | MULTI | SELECT 5 | EXEC | SWAPDB 6 7"
+    for request in requests(lines):
+        local.call(*request)
+    assert [(row[1], row[4]) for row in details(local)] == [
+        (b"move", b"0 2"),
+        (b"copy", b"0 3"),
+        (b"select", b"0 4"),
+        (b"select", b"0 5"),
+        (b"swapdb", b"6 7"),
+    ]
+
+
+def test_generated_scripts_do_not_fill_the_table():
+    local = Local()
+    for number in range(ROWS_MAX + 1):
+        local.call("EVAL", f"return {number}", "2", "a", "b")
+    assert details(local)[DETAILED_ROWS_MAX:] == [(b"cross-slot", b"eval", 129, 0, b"")]
 
 
 def test_a_full_table_counts_what_it_omits():
