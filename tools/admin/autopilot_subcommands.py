@@ -13,9 +13,17 @@ import typer
 from starling.protocol.error_texts import (
     is_too_few_nodes,
 )
+from starling.protocol.gossip.autopilot_state import VOTERS_MIN
+from starling.protocol.spread import Spread
 from starling.tools.lib.autopilot.can_stop import await_answer, read_answer
 from starling.tools.lib.autopilot.control import Control
-from starling.tools.lib.autopilot.overview import describe_shape, overview_lines, read_overview
+from starling.tools.lib.autopilot.growth import check_spread, replicas_for_one_shard, spread_option
+from starling.tools.lib.autopilot.overview import (
+    describe_shape,
+    describe_spread,
+    overview_lines,
+    read_overview,
+)
 from starling.tools.lib.client.access import with_access
 from starling.tools.lib.client.connection import Access, Address, Client, parse_address, show
 from starling.tools.lib.console.arguments import EntryNode
@@ -186,9 +194,28 @@ def scale(
     where: EntryNode,
     shards: Annotated[
         int | None,
-        typer.Option(help="Number of shards, at least 3. An unsharded cluster keeps 1."),
+        typer.Option(help="Number of shards. With 1, all databases become whole."),
     ] = None,
-    replicas: Annotated[int | None, typer.Option(help="Number of replicas per shard.")] = None,
+    replicas: Annotated[
+        int | None,
+        typer.Option(help="Number of replicas per shard. Without it, a return to one shard raises 1 to 2."),
+    ] = None,
+    spread: Annotated[
+        str | None,
+        typer.Option(
+            metavar="DATABASES",
+            help="The databases to divide among the shards: `all`, or numbers such as `1,2`. The others stay "
+            "whole on one shard. Required to grow from one shard, and fixed while there are several.",
+        ),
+    ] = None,
+    force: Annotated[
+        bool,
+        typer.Option(
+            "--force",
+            help="Spread the databases even if shards would refuse requests of the last 24 hours, or if a "
+            "node's list of them cannot be read.",
+        ),
+    ] = False,
     nodes: Annotated[
         int | None,
         typer.Option(help="Drain the nodes whose cluster-ordinal is this or higher. 0 drains none."),
@@ -205,16 +232,27 @@ def scale(
     """Change the number of shards or replicas of a self-managing cluster.
 
     The cluster does the work by itself, and waits if it has too few nodes. Exits with code 1 if it refuses
-    the shape.
+    the shape, or if shards would refuse recent requests in a database to spread.
     """
+    wanted = spread_option(spread)
     given = {"shards": shards, "replicas": replicas, "nodes": nodes}
-    if all(value is None for value in given.values()):
+    if wanted is None and all(value is None for value in given.values()):
         raise AdminError("pass --shards, --replicas or --nodes; `starling status` shows the current shape")
     if wait and wait_drained:
         raise AdminError("--wait and --wait-drained are mutually exclusive")
     with _control(where, access, timeout, as_json) as control:
-        _set_shape(control, given)
+        if wanted and shards != 1:
+            check_spread(control, access, where, wanted, is_forced=force)
+        if shards == 1 and replicas is None:
+            given["replicas"] = replicas_for_one_shard(control, nodes)
+        _set_shape(control, given, wanted)
         control.report(f"The wanted shape is {describe_shape(control.status.shape)}")
+        if wanted:
+            control.report(describe_spread(str(wanted)).capitalize())
+        if (shards, replicas) != (None, None) and control.status.shape.size < VOTERS_MIN:
+            control.report(
+                f"[WARNING] With fewer than {VOTERS_MIN} members, no replica replaces a lost primary"
+            )
         with if_unfinished(_undo_scale(control, where, given)):
             if wait:
                 control.wait_stable()
@@ -230,9 +268,9 @@ def scale(
             control.report(_what_next(control, where))
 
 
-def _set_shape(control: Control, given: dict[str, int | None]) -> None:
+def _set_shape(control: Control, given: dict[str, int | None], spread: Spread | None) -> None:
     try:
-        control.scale(**given)
+        control.scale(**given, spread=spread)
     except AdminError as error:
         if given["nodes"] is None and is_too_few_nodes(str(error), control.status.shape.nodes):
             raise AdminError(f"{error}. An earlier --nodes set that limit, and --nodes 0 lifts it") from error
@@ -240,8 +278,11 @@ def _set_shape(control: Control, given: dict[str, int | None]) -> None:
 
 
 def _undo_scale(control: Control, where: str, given: dict[str, int | None]) -> str:
-    old = {name: getattr((control.before or control.status).shape, name) for name in given}
+    before = control.before or control.status
+    old = {name: getattr(before.shape, name) for name in given}
     flags = " ".join(f"--{name} {value}" for name, value in old.items() if given[name] not in (None, value))
+    if given["shards"] == 1 < before.shape.shards:
+        flags += f" --spread {before.spread}"
     return flags and f"To return to the previous shape: `starling scale {where} {flags}`"
 
 

@@ -17,6 +17,7 @@ from starling.tools.admin import losses
 from starling.tools.admin.ensure import ensure_cluster
 from starling.tools.admin.hot_output import json_text, print_report
 from starling.tools.admin.verbatim import CallCommand
+from starling.tools.lib.autopilot.growth import spread_option
 from starling.tools.lib.autopilot.manual_changes import AutopilotInfo, require_no_founders
 from starling.tools.lib.client.access import with_access
 from starling.tools.lib.client.connection import (
@@ -434,26 +435,34 @@ def hot(
 @with_access
 def check_sharding(
     where: EntryNode,
+    spread: Annotated[
+        str | None,
+        typer.Option(
+            metavar="DATABASES",
+            help="Exit with code 1 only if `starling scale` would refuse to spread these databases.",
+        ),
+    ] = None,
     reset: Annotated[bool, typer.Option("--reset", help="Clear the list after printing it.")] = False,
     as_json: Annotated[bool, typer.Option("--json", help="Print one JSON object.")] = False,
     *,
     access: Access,
 ) -> None:
-    """List the requests to a standalone server or unsharded cluster that a sharded cluster would refuse.
+    """List the requests in whole databases that shards would refuse, and the databases that can be spread.
 
     Each kind has an example, a client, a count and a remedy. The exit code is 1 if one address would refuse
-    a request, or if the list is incomplete.
+    a request with all databases spread, or if the list is incomplete.
     """
+    wanted = spread_option(spread)
     with closing(Clients(access)) as clients:
         nodes, gaps = find_nodes(clients, parse_address(where), access)
         report = read_report(nodes)
         report.gaps += gaps
-        for line in [report.json_text()] if as_json else report.lines():
+        for line in [report.json_text()] if as_json else [*report.lines(), *report.verdicts()]:
             print_data(line)
         for node in nodes:
             if reset and show(node.address) in report.recorded_ms:
                 node.call("SHARDLOG", "RESET")
-    if report.refused or report.gaps:
+    if report.gaps or (report.refused if wanted is None else report.objections(wanted)):
         raise typer.Exit(1)
 
 

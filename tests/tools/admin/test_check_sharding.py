@@ -39,6 +39,10 @@ def test_it_merges_a_server_and_its_replica_and_import_shows_the_list(launch, tm
     assert code == 0 and "Only for cluster clients" in text and "would refuse 0 requests. 2 nodes" in text
     run(primary.port, ("CLIENT", "SETNAME", "web"), ("SUNION", "\x1b[2J", "t"), ("MSET", "a", "x", "b", "x"))
     run(replica.port, ("SUNION", "s", "t"))
+    run(primary.port, ("SELECT", "1"), ("SET", "a", "x"), ("SELECT", "2"), ("SWAPDB", "2", "3"))
+    code, text = starling("check-sharding", where, "--spread", "1")
+    assert code == 0 and "Database 0 must stay whole" in text and "Database 1 can be spread." in text, text
+    assert starling("check-sharding", where, "--spread", "1,3")[0] == 1
     with Cluster(tmp_path / "shards", primaries=3, replicas=0) as shards:
         target = f"{HOST}:{shards.nodes[0].port}"
         assert "already has shards" in starling("check-sharding", target)[1]
@@ -47,7 +51,8 @@ def test_it_merges_a_server_and_its_replica_and_import_shows_the_list(launch, tm
     assert "standalone-split-transactions" in text and "must share a slot" not in text
     code, text = starling("check-sharding", f"{HOST}:{replica.port}", "--json", "--reset")
     counts = {each["command"]: each["count"] for each in json.loads(text)["entries"]}
-    assert (code, counts) == (1, {"SUNION": 2, "MSET": 1, "MGET": 1})
+    assert (code, counts) == (1, {"SUNION": 2, "MSET": 1, "MGET": 1, "SWAPDB": 1})
+    assert json.loads(text)["spreadable"] == [1]
     assert starling("check-sharding", where)[0] == 0
 
 

@@ -79,6 +79,13 @@ def describe_shape(shape: Shape) -> str:
     return f"{shape.shards} shards {replicas} ({shape.size} nodes){limit}"
 
 
+def describe_spread(spread: str) -> str:
+    if spread == "all":
+        return "all databases are spread"
+    listed = f"databases {spread} are" if "," in spread else f"database {spread} is"
+    return f"{listed} spread, and the others are whole on the shard of slot 0"
+
+
 def overview_lines(status: AutopilotStatus) -> list[str]:
     """Returns the summary, followed by a table of the members."""
     summary = labelled(_summary(status))
@@ -95,6 +102,8 @@ def _summary(status: AutopilotStatus) -> Iterator[tuple[str, str]]:
     yield "Reason", _NEEDS_OPERATOR if status.reason.startswith(_NEEDS_OPERATOR) else status.reason
     if status.shape.shards:
         yield "Wanted", describe_shape(status.shape)
+    if status.spread not in ("", "all", "none"):
+        yield "Databases", describe_spread(status.spread)
     if _has_cluster(status):
         yield "Actual", _actual(status)
     elif me := status.member(status.myself):

@@ -125,6 +125,7 @@ class AutopilotStatus:
     planned_revision: int = 0
     paused: bool = False
     shape: Shape = NO_SHAPE
+    spread: str = ""
     shards: int = 0
     spares: int = 0
     draining: int = 0
@@ -236,7 +237,8 @@ def parse_status(reply: Any) -> AutopilotStatus:
     found["warnings"] = tuple(map(_decoded, found["warnings"]))
     found["drained"] = tuple(map(_decoded, found["drained"]))
     found["voters"] = tuple(map(_decoded, found.get("voters", ())))
-    found["shape"] = _build(Shape, _mapping(found["shape"]))
+    shape = _mapping(found["shape"])
+    found["shape"], found["spread"] = _build(Shape, shape), shape.get("spread", "")
     found["step"] = _build(StepStatus, _mapping(found["step"])) if found["step"] else None
     found["members"] = tuple(_build(MemberStatus, _mapping(each)) for each in found.get("members", ()))
     return _build(AutopilotStatus, found)
