@@ -115,6 +115,7 @@ def primaries(clients: Iterable[Redis]) -> list[Redis]:
 
 def autopilot(client: Redis) -> dict[str, Any]:
     status = as_map(client.execute_command("CLUSTER", "AUTOPILOT", "STATUS"))
+    status[b"shape"] = status[b"shape"][:6]  # The samples of earlier releases lack the spread databases.
     return plain({name: status[name] for name in _SETTINGS} | {"voters": set(status.get(b"voters", ()))})
 
 

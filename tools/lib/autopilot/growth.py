@@ -40,7 +40,9 @@ def replicas_for_one_shard(control: Control, nodes: int | None) -> int | None:
 def check_spread(control: Control, access: Access, where: str, spread: Spread, *, is_forced: bool) -> None:
     """Reports the clients that spreading these databases would break. Raises AdminError unless forced."""
     status = control.read_members()
-    if status.spread in ("", str(spread)) or status.shards > 1:
+    if not status.spread:
+        raise AdminError(f"{where} runs an older release; upgrade all nodes first")
+    if status.spread == str(spread) or status.shards > 1:
         return  # Nothing changes, or the cluster refuses the change.
     with closing(Clients(access)) as clients:
         nodes, gaps = find_nodes(clients, control.client.address, access)

@@ -107,7 +107,7 @@ def test_a_paused_cluster_accepts_a_shape_but_waits_for_resume(starling) -> None
 def test_a_refusal_ends_the_command_at_once(starling) -> None:
     cluster = stable_cluster(3)
     assert "needs 2 more nodes" in starling(cluster, f"scale {FIRST} --shards 5").out
-    for options, reason in (("--shards 2", "no majority"), ("--shards 5 --nodes 4", "5 nodes")):
+    for options, reason in (("--shards 0", "must be from 1"), ("--shards 5 --nodes 4", "5 nodes")):
         assert reason in starling(cluster, f"scale {FIRST} {options} --wait --timeout 1000", code=1).err
 
 
