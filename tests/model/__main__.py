@@ -18,7 +18,7 @@ def main(names: list[str]) -> str | None:
     for name in names or ALL:
         try:
             is_large = name not in QUICK and ALL[name].outcome == HOLDS
-            result = search(ALL[name].constants(), optimize=is_large)
+            result = search(ALL[name].model, ALL[name].constants(), optimize=is_large)
         except IncompleteSearchError as error:
             return f"The search of {name} did not complete:\n{error}"
         if result.outcome != ALL[name].outcome:

@@ -1,4 +1,4 @@
-"""The bounded configurations of failover.pml, and the outcome that each must have.
+"""The bounded configurations of failover.pml and lists.pml, and the outcome that each must have.
 
 - Each `without-` configuration turns off one rule, and must lose a write or elect two winners. Every rule has
   one. Three rules are second safeguards, which matter only if a replica's acks count in any epoch.
@@ -11,6 +11,7 @@ voters adopt a list early, and without restarts skips the writes of the last epo
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
+from typing import ClassVar, Self
 
 from tests.model.spin import HOLDS
 
@@ -18,7 +19,8 @@ RULES = (
     "NUMBERED_ANSWERS", "FREEZE", "MERGED_RECORDS", "MERGED_FENCES", "MERGED_CLAIMS", "LIST_WITH_KNOWLEDGE",
     "EPOCH_FLOOR", "NO_REPEATED_VOTE", "OWN_FENCE", "KNOWN_RECORD_FENCE", "SHARD_RECORD", "SHARD_FENCE",
     "NEW_TERM_RECORD", "NO_RIVAL_DATA", "OWN_GRANT_FENCE", "NEWER_FORWARDED", "FINAL_WITHDRAWAL",
-    # Unsharded clusters
+    "NEEDED_VOTE",
+    # Unsharded clusters of release 2.0
     "SINGLE_CHANGE", "AGREED_LIST", "LIST_FENCE", "NEW_TERM_LIST", "CURRENT_LIST", "RECORD_BEFORE_CHANGE",
     # Restarts
     "SAVED_EPOCH", "SAVED_RECORDS", "SAVED_FENCES", "SAVED_FREEZE", "SAVED_LIST", "SAVED_SOURCE",
@@ -39,13 +41,38 @@ GOALS = (
     "LONE_WRITE", "LONE_WRITE_ON_SUCCESSOR", "SUCCESSOR_OF_LONE_PRIMARY", "LONE_RESTART",
     "WRITE_THAT_ITS_PRIMARY_LOST",
 )  # fmt: skip
+LIST_RULES = (
+    "KEPT_PROMISE", "ONE_PROMISE", "ACCEPTED_LIST", "LIST_FREEZE", "ALL_OWNERS", "NEW_SERIES", "SAME_OLD_LIST",
+    "FENCED_ACKS",
+)  # fmt: skip
+LIST_GOALS = ("LIST_OF_ANOTHER_ROUND", "RECORD_BY_NEXT_LIST", "LOSS_AFTER_TAKEOVER")
 LOST = "write lost"
+TWO_LISTS = "two lists"
+
+
+@dataclass(frozen=True, kw_only=True)
+class Search:
+    model: ClassVar[str]
+    rules: tuple[str, ...]
+    goal: str = ""
+    outcome: str = HOLDS
+
+    def needs(self, *rules: str, outcome: str = LOST) -> dict[str, Self]:
+        """Returns, by name, a configuration without each of these rules."""
+        return {
+            _name("without", rule): replace(self, rules=tuple({*self.rules} - {rule}), outcome=outcome)
+            for rule in rules
+        }
+
+    def reaches(self, *goals: str) -> dict[str, Self]:
+        return {_name("reaches", goal): replace(self, goal=goal, outcome="goal reached") for goal in goals}
 
 
 @dataclass(frozen=True)
-class Configuration:
+class Configuration(Search):
     """Nodes are written as digits: 0 is the primary of shard a, and 1 and 2 are its replicas."""
 
+    model = "search.pml"
     candidates: str
     """For each of up to three epochs, the nodes that may ask for it."""
     records: int
@@ -64,7 +91,7 @@ class Configuration:
     withdrawals: bool = False
     """Whether candidates may give up and have their votes withdrawn."""
     unsharded: tuple[int, str] | None = None
-    """How often an unsharded cluster's voters may change, and which of nodes 0 to 4 may join or leave."""
+    """How often the voters of release 2.0 may change, and which of nodes 0 to 4 may join or leave."""
     restarts: str = ""
     """For each of up to three successive restarts, the nodes that it may hit."""
     auto: bool = False
@@ -72,18 +99,6 @@ class Configuration:
     disks: bool = False
     """Whether each node's fsync is a step of its own, before which a restart loses the write."""
     rules: tuple[str, ...] = RULES
-    goal: str = ""
-    outcome: str = HOLDS
-
-    def needs(self, *rules: str, outcome: str = LOST) -> dict[str, Configuration]:
-        """Returns, by name, a configuration without each of these rules."""
-        return {
-            _name("without", rule): replace(self, rules=tuple({*self.rules} - {rule}), outcome=outcome)
-            for rule in rules
-        }
-
-    def reaches(self, *goals: str) -> dict[str, Configuration]:
-        return {_name("reaches", goal): replace(self, goal=goal, outcome="goal reached") for goal in goals}
 
     def constants(self) -> dict[str, int]:
         lists = _bitmaps(self.lists)
@@ -109,6 +124,34 @@ class Configuration:
             "ALL_RULES": self.rules == RULES,
             **{each: each in self.rules for each in RULES},
             **{each: each == self.goal for each in GOALS},
+        }
+
+
+@dataclass(frozen=True)
+class ListChange(Search):
+    """Nodes are written as digits. Node 1 proposes in the first round, node 2 in the second, and so on."""
+
+    model = "lists.pml"
+    views: str
+    """The voters at the start. For a first list, each proposer's view; for a conversion, successive lists."""
+    wanted: str
+    """The list that each round wants."""
+    ballots: tuple[int, ...]
+    kind: str = ""
+    """FIRST_LIST, CONVERSION or TAKEOVER."""
+    failed: str = ""
+    rules: tuple[str, ...] = LIST_RULES
+
+    def constants(self) -> dict[str, int]:
+        sets = {"VIEWS": _bitmaps(self.views), "WANTED": _bitmaps(self.wanted), "BALLOTS": self.ballots}
+        return {
+            "NODES": max(0b111, *sets["VIEWS"], *sets["WANTED"]).bit_length(),
+            "ROUNDS": len(self.ballots),
+            "FAILED": sum(_bitmaps(self.failed)),
+            **{name: sum(each << 5 * at for at, each in enumerate(values)) for name, values in sets.items()},
+            **{each: each == self.kind for each in ("FIRST_LIST", "CONVERSION", "TAKEOVER")},
+            **{each: each in self.rules for each in LIST_RULES},
+            **{each: each == self.goal for each in LIST_GOALS},
         }
 
 
@@ -141,6 +184,11 @@ _AUTO_RESTARTS = Configuration("1", 2, "3", restarts="012 012", auto=True)
 _AUTO_RESTART_AND_RIVAL = replace(_RESTART_AND_RIVAL, auto=True)
 _DISKS = Configuration("1 0", 1, "3", restarts="012", disks=True)
 _AUTO_DISKS = replace(_AUTO_RESTARTS, disks=True)
+_BALLOTS = ListChange("012", "013 23", (1, 2))
+_EQUAL_BALLOTS = replace(_BALLOTS, ballots=(1, 1))
+_FIRST_LIST = ListChange("012 234", "012 234", (1, 2), "FIRST_LIST")
+_GIVING_UP = replace(_BALLOTS, kind="TAKEOVER")
+_CONVERSION = ListChange("012 0123 01234", "124", (1,), "CONVERSION")
 
 QUICK = {
     "interleaved-reelection": Configuration("1 0", 1, "34567", interleaved=True),
@@ -173,6 +221,23 @@ QUICK = {
     "auto": _AUTO,
     **_AUTO.needs("AGREED_SET_ACKS", "PROPOSED_SET_ACKS", "CAUGHT_UP"),
     **_AUTO.reaches("LONE_WRITE", "SUCCESSOR_OF_LONE_PRIMARY"),
+    "members": Configuration("1", 1, "012 013"),
+    "two-voters": Configuration("1 0", 2, "01 012", auto=True),
+    **_AUTO.needs("NEEDED_VOTE"),
+    "ballots": _BALLOTS,
+    **_BALLOTS.needs("KEPT_PROMISE", "ACCEPTED_LIST", outcome=TWO_LISTS),
+    **_BALLOTS.needs("LIST_FREEZE"),
+    **_BALLOTS.reaches("LIST_OF_ANOTHER_ROUND"),
+    "equal-ballots": _EQUAL_BALLOTS,
+    **_EQUAL_BALLOTS.needs("ONE_PROMISE", outcome=TWO_LISTS),
+    "first-list": _FIRST_LIST,
+    **_FIRST_LIST.needs("ALL_OWNERS", outcome=TWO_LISTS),
+    "giving-up": _GIVING_UP,
+    **_GIVING_UP.needs("NEW_SERIES", outcome=TWO_LISTS),
+    **_GIVING_UP.reaches("LOSS_AFTER_TAKEOVER"),
+    "conversion": _CONVERSION,
+    **_CONVERSION.needs("SAME_OLD_LIST", "FENCED_ACKS"),
+    **_CONVERSION.reaches("RECORD_BY_NEXT_LIST"),
 }
 """What the tests run."""
 
@@ -194,7 +259,12 @@ ALL = {
     **Configuration("1", 1, "3", stray_records=True).needs("NEWER_FORWARDED"),
     "withdrawals": _WITHDRAWALS,
     **_WITHDRAWALS.needs("FINAL_WITHDRAWAL"),
-    # Unsharded clusters
+    # Members that vote
+    "members-three-to-five": Configuration("1 02", 1, "012 01234"),
+    "members-replaced": Configuration("1 0", 2, "012 134"),
+    "members-and-primaries": Configuration("1 0", 1, "012 013 034"),
+    "members-restart": Configuration("1", 1, "012 013", restarts="012"),
+    # Unsharded clusters of release 2.0
     **_GROWING.needs("SINGLE_CHANGE", "LIST_FENCE", "CURRENT_LIST"),
     "unsharded-any-change": Configuration("1", 1, "012", unsharded=(2, "0123")),
     "unsharded-interleaved": Configuration("1", 1, "012", unsharded=(1, "23"), interleaved=True),
@@ -250,4 +320,13 @@ ALL = {
     "auto-disks": _AUTO_DISKS,
     **_AUTO_DISKS.needs("STORED_SUCCESSOR"),
     "auto-disks-two-elections": replace(_DISKS, auto=True),
+    # Two voters, of which a primary needs only itself
+    "two-voters-interleaved": Configuration("1 0", 2, "01", interleaved=True, auto=True),
+    "two-voters-of-three": Configuration("1 02", 2, "012 01", auto=True),
+    "two-voters-restart": Configuration("1", 2, "03", restarts="012", auto=True),
+    # Choosing a list
+    "three-ballots": ListChange("012", "013 23 1", (1, 2, 3)),
+    "first-list-without-an-owner": ListChange("0123 1234", "0123 1234", (1, 2), "FIRST_LIST", failed="3"),
+    "conversion-two-ballots": replace(_CONVERSION, wanted="124 23", ballots=(1, 2)),
+    "conversion-shrinking": ListChange("0123 012 01", "123 23", (1, 2), "CONVERSION"),
 }

@@ -122,7 +122,9 @@ inline answer(round) {
                 count = count + ((node[i].answers & (NUMBERED_ANSWERS -> ANSWER(round, j) : ANSWERS(round))) != 0)
             END
         }
-        ok = ok || found && 2 * count > size
+        ok = ok || found && 2 * count > size;
+        /* A primary without which there is no majority agrees on its record by itself. */
+        ok = ok || me < SHARD && round == RECORD_ROUND(me) && j == my.list && (size <= 2 || !NEEDED_VOTE)
     }
 #endif
     WHEN(ok)

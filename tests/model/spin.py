@@ -1,4 +1,4 @@
-"""Runs an exhaustive search of failover.pml with spin."""
+"""Runs an exhaustive search of a model with spin."""
 
 from __future__ import annotations
 
@@ -9,7 +9,6 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-MODEL = Path(__file__).with_name("search.pml")
 HOLDS = "holds"
 
 
@@ -28,7 +27,12 @@ class Result:
 
 
 def search(
-    constants: Mapping[str, int], *, optimize: bool = True, memory_mb: int = 5000, depth: int = 10_000
+    model: str,
+    constants: Mapping[str, int],
+    *,
+    optimize: bool = True,
+    memory_mb: int = 5000,
+    depth: int = 10_000,
 ) -> Result:
     """Visits every state, or stops at the first failed assertion and returns the steps that lead to it."""
     with tempfile.TemporaryDirectory() as folder:
@@ -40,7 +44,7 @@ def search(
             return done.stdout
 
         defines = "".join(f"#define {name} {value:d}\n" for name, value in constants.items())
-        Path(folder, "main.pml").write_text(f'{defines}#include "{MODEL}"\n')
+        Path(folder, "main.pml").write_text(f'{defines}#include "{Path(__file__).with_name(model)}"\n')
         run("spin", "-a", "main.pml")
         # Every step uses global variables, so partial order reduction would gain nothing.
         options = "-DSAFETY", "-DNOREDUCE", "-DNOFAIR", f"-DMEMLIM={memory_mb}"

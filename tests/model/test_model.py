@@ -7,7 +7,7 @@ import shutil
 
 import pytest
 
-from tests.model.configurations import ALL, ANY_EPOCH_ACKS, GOALS, QUICK, RULES
+from tests.model.configurations import ALL, ANY_EPOCH_ACKS, GOALS, LIST_GOALS, LIST_RULES, QUICK, RULES
 from tests.model.spin import IncompleteSearchError, search
 
 pytestmark = [
@@ -28,15 +28,17 @@ _IN_CI = {QUICK[name].outcome: name for name in reversed(QUICK)}.values()
 )
 def test_the_search_has_the_expected_outcome(name):
     # These searches take less time than the optimizer would.
-    result = search(QUICK[name].constants(), optimize=False)
+    result = search(QUICK[name].model, QUICK[name].constants(), optimize=False)
     assert result.outcome == QUICK[name].outcome, "\n".join(result.trail)
 
 
 def test_every_rule_and_goal_has_a_configuration():
     rule_sets = [{*each.rules} for each in ALL.values()]
-    for rule in RULES:
-        assert any({*rules} - {rule} in rule_sets for rules in (RULES, ANY_EPOCH_ACKS) if rule in rules), rule
-    assert {each.goal for each in ALL.values()} >= {*GOALS}
+    for rule in (*RULES, *LIST_RULES):
+        assert any(
+            {*rules} - {rule} in rule_sets for rules in (RULES, ANY_EPOCH_ACKS, LIST_RULES) if rule in rules
+        ), rule
+    assert {each.goal for each in ALL.values()} >= {*GOALS, *LIST_GOALS}
 
 
 @pytest.mark.parametrize(
@@ -44,4 +46,4 @@ def test_every_rule_and_goal_has_a_configuration():
 )
 def test_a_search_that_hits_a_limit_fails(limit, text):
     with pytest.raises(IncompleteSearchError, match=text):
-        search(QUICK["stale-lists"].constants(), optimize=False, **limit)
+        search("search.pml", QUICK["stale-lists"].constants(), optimize=False, **limit)

@@ -1,5 +1,6 @@
 /*
- * The voters of an unsharded cluster (voter_changes.py). The nodes from 3 on are members that only vote.
+ * The lists of an unsharded cluster of release 2.0, by which this release votes until it has converted them
+ * (old_list.py). The nodes from 3 on are members that only vote.
  * Lists are numbered like records. Answers name no list: the collector counts all by the one that it has now.
  */
 
