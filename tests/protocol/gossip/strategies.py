@@ -130,7 +130,7 @@ messages: st.SearchStrategy[bus.Message] = st.one_of(
         bus.VoteRequest, ids, versions, versions, versions, slots, st.booleans(), st.none() | voter_lists
     ),
     st.builds(bus.VoterListUpdate, ids, versions, voter_lists),
-    st.builds(voter_messages.VoterProposal, *header, versions, st.none() | voter_lists),
+    st.builds(voter_messages.VoterProposal, *header, versions, *[st.none() | voter_lists] * 2),
     st.builds(voter_messages.VoterPromise, *header, versions, flags, st.none() | voter_lists),
     st.builds(
         voter_messages.VoterState,

@@ -18,9 +18,9 @@ A failure names one of these invariants:
 - `convergence`: Within 45 s and six steps per node, the cluster has its shape or says that memory is short.
   No step follows for 1.5 s.
 - `idle-traffic`: Meanwhile, only the coordinator sends more than a fixed number of messages besides probes.
-- `quorum-overlap`: In an unsharded cluster, the majorities of all lists of voters that could win overlap. No
+- `voter-lists`: In a cluster that began with one shard, no two lists of voters have the same version. No
   voter is released.
-- `one-writer`: There, no primary acknowledges a write that it executed after its successor began to
+- `one-writer`: There, no home primary acknowledges a write that it executed after its successor began to
   acknowledge.
 - `shared-changes`: All members end with the same shared state, with every answered change and no refused one.
 - `deleted-users`: No node serves a user that was deleted before the node started, joined or was promoted.

@@ -16,6 +16,7 @@ from starling.cluster.core.data import saved_autopilot as saved
 from starling.cluster.core.data.migration_records import Phase
 from starling.protocol.gossip.autopilot_state import NO_RECORD, Record, Step, StepKind
 from starling.protocol.gossip.slotset import without
+from starling.protocol.spread import DatedSpread
 from starling.tools.sim.autopilot.state import ManagedState
 from starling.tools.sim.autopilot.voting import Voting
 from starling.tools.sim.history.machines import MAIN, Machine
@@ -181,7 +182,8 @@ class Invariants:
             violated(
                 "agreed-first", f"record {record.number} counts as agreed, but no majority has it on disk"
             )
-        content = replace(record, term=0)
+        # Each term dates the record and its spread anew.
+        content = replace(record, term=0, spread=DatedSpread(spread=record.spread.spread))
         if record.number in self._agreed:
             if self._agreed[record.number] != content:
                 violated("one-step", f"two different records are agreed under the number {record.number}")
@@ -262,7 +264,7 @@ class Invariants:
             return
         primary = state.by_id(primary_id)
         if primary is not None and primary.is_up and released.node_id in primary.core.voters:
-            state.violated("quorum-overlap", f"{released.name} is released while it is a voter")
+            state.violated("voter-lists", f"{released.name} is released while it is a voter")
         copies = sum(
             state.now_ms - watched.synced_ms.get(primary_id, 0) <= _UNNOTICED_MS
             for machine, watched in self._watched.items()

@@ -12,7 +12,7 @@ from starling.tools.sim.history.state import RunState, self_managing
 Invariant = Literal[
     "one-cluster", "isolation", "one-step", "agreed-first", "one-voter-change", "enough-copies",
     "linearizability", "clean-removal", "memory-limit", "stable-restart", "convergence", "idle-traffic",
-    "quorum-overlap", "one-writer", "shared-changes", "deleted-users", "shared-versions",
+    "voter-lists", "one-writer", "shared-changes", "deleted-users", "shared-versions",
 ]  # fmt: skip
 """The package's docstring defines these. Add new ones at the end: the JSON output has their numbers."""
 

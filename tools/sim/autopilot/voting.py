@@ -22,7 +22,7 @@ class Voting:
         core = machine.core
         listed = core.voters.saved.agreed
         if self._lists.setdefault(listed.version, listed.ids) != listed.ids:
-            self._state.violated("one-list", f"two lists of voters have the version {listed.version}")
+            self._state.violated("voter-lists", f"two lists of voters have the version {listed.version}")
         if _is_home_primary(machine):
             self._check_acknowledgements(machine)
 
@@ -45,4 +45,5 @@ class Voting:
 
 
 def _is_home_primary(machine: Machine) -> bool:
-    return machine.core.owners[HOME_SLOT] is machine.core.me
+    core = machine.core
+    return core.management.spread.has_whole and core.owners[HOME_SLOT] is core.me

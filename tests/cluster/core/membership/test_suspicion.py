@@ -375,12 +375,12 @@ def test_a_new_incarnation_that_arrives_in_a_meet_clears_fail() -> None:
 
 
 def test_a_shorter_list_of_voters_has_the_reports_counted_again() -> None:
-    core = make_core(unsharded=True)
+    core = make_core()
     add_member(core, 1)
-    core.voters.adopt_unsharded(bus.VoterList(1, 1, (core.me.node_id, node_id(1))))
+    core.voters.adopt(bus.VoterList(0, 2, (core.me.node_id, node_id(1))))
     pass_time(core, 3000)
     silent = core.peers[node_id(1)]
     assert silent.suspected and not silent.failed
-    core.voters.adopt_unsharded(bus.VoterList(1, 2, (core.me.node_id,)))
+    core.voters.adopt(bus.VoterList(0, 3, (core.me.node_id,)))
     core.tick(core.now_ms)
     assert silent.failed

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import pytest
 
+from starling.cluster.core.autopilot.autopilot import Autopilot
 from starling.cluster.core.autopilot.steps import OpenStep
 from starling.cluster.core.coordination.voters import Witnesses
 from starling.cluster.core.data.shared_content import Content
 from starling.cluster.core.discovery.seeds import Seeds
-from starling.cluster.core.failover.voter_lists.voter_changes import VoterChanges
+from starling.cluster.core.state.voters import Voters
 from starling.cluster.core.shared.catch_up import CatchUp
 from starling.cluster.core.shared.editor import Editor
 from starling.cluster.node.autopilot.host import AutopilotHost
@@ -42,17 +43,10 @@ def test_the_invariants_hold_in_an_unsharded_cluster(seed):
 
 
 @pytest.mark.slow
-def test_a_change_of_two_voters_at_once_is_found(monkeypatch):
-    wanted = VoterChanges._wanted
-
-    def in_pairs(self, ids):
-        once = wanted(self, ids)
-        twice = wanted(self, once)
-        is_growing = len(ids) + 2 == self._management.config.shape.size
-        return twice if len(twice ^ ids) == 2 or not is_growing else ids
-
-    monkeypatch.setattr(VoterChanges, "_wanted", in_pairs)
-    assert is_violated("quorum-overlap", "replicas", unsharded=True)
+def test_the_release_of_a_voter_is_found(monkeypatch):
+    monkeypatch.setattr(Voters, "has_left", lambda *_: True)
+    monkeypatch.setattr(Autopilot, "leaving_id", "")
+    assert is_violated("voter-lists", "replicas", unsharded=True)
 
 
 @pytest.mark.slow
