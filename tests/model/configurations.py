@@ -10,7 +10,7 @@ voters adopt a list early, and without restarts skips the writes of the last epo
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import ClassVar, Self
 
 from tests.model.spin import HOLDS
@@ -42,8 +42,8 @@ GOALS = (
     "WRITE_THAT_ITS_PRIMARY_LOST",
 )  # fmt: skip
 LIST_RULES = (
-    "KEPT_PROMISE", "ONE_PROMISE", "ACCEPTED_LIST", "LIST_FREEZE", "ALL_OWNERS", "NEW_SERIES", "SAME_OLD_LIST",
-    "FENCED_ACKS",
+    "KEPT_PROMISE", "ONE_PROMISE", "ACCEPTED_LIST", "LIST_FREEZE", "ALL_OWNERS", "NEW_SERIES",
+    "SAME_OLD_LIST", "FENCED_ACKS",
 )  # fmt: skip
 LIST_GOALS = ("LIST_OF_ANOTHER_ROUND", "RECORD_BY_NEXT_LIST", "LOSS_AFTER_TAKEOVER")
 LOST = "write lost"
@@ -98,7 +98,7 @@ class Configuration(Search):
     """Whether a primary whose agreed record names only itself acknowledges writes."""
     disks: bool = False
     """Whether each node's fsync is a step of its own, before which a restart loses the write."""
-    rules: tuple[str, ...] = RULES
+    rules: tuple[str, ...] = field(default=RULES, kw_only=True)
 
     def constants(self) -> dict[str, int]:
         lists = _bitmaps(self.lists)
@@ -140,7 +140,7 @@ class ListChange(Search):
     kind: str = ""
     """FIRST_LIST, CONVERSION or TAKEOVER."""
     failed: str = ""
-    rules: tuple[str, ...] = LIST_RULES
+    rules: tuple[str, ...] = field(default=LIST_RULES, kw_only=True)
 
     def constants(self) -> dict[str, int]:
         sets = {"VIEWS": _bitmaps(self.views), "WANTED": _bitmaps(self.wanted), "BALLOTS": self.ballots}

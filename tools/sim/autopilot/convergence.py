@@ -9,6 +9,7 @@ from starling.cluster.core.failover.handover.step_down import PROBATION_MAX_MS
 from starling.cluster.node.monitoring.readiness import why_not_ready
 from starling.protocol.gossip.autopilot_state import Shape
 from starling.protocol.gossip.health import NodeHealth
+from starling.protocol.spread import HOME_SLOT
 from starling.tools.sim.autopilot.invariants import Invariants
 from starling.tools.sim.autopilot.state import ManagedState
 from starling.tools.sim.history.machines import Machine
@@ -127,7 +128,8 @@ class Convergence:
                 return f"{primary.name} does not have exactly {shape.replicas} replicas, all in sync"
             if leaving := [each.name for each in (primary, *replicas) if each not in usable]:
                 return f"{leaving[0]} is not drained"
-            if shape.is_unsharded and (unlisted := self._misses_voters([primary, *replicas])):
+            is_home = shape.members_vote and primary.core.owners[HOME_SLOT] is primary.core.me
+            if is_home and (unlisted := self._misses_voters([primary, *replicas], shape)):
                 return unlisted
             is_in_one_zone = replicas and all(each.zone == primary.zone for each in replicas)
             if is_in_one_zone and state.setup.zones > 1 and not coordinator.core.autopilot.warnings:
@@ -138,10 +140,13 @@ class Convergence:
                 return f"{machine.name} is in no shard, but is not an empty spare"
         return ""
 
-    def _misses_voters(self, shard: list[Machine]) -> str:
-        wanted = tuple(sorted(each.node_id for each in shard))
-        wrong = (each for each in self._state.running() if each.core.voters.ids != wanted)
-        return next((f"{each.name} does not list the shard's members as the voters" for each in wrong), "")
+    def _misses_voters(self, home: list[Machine], shape: Shape) -> str:
+        count = len(home) + (shape.shards - 1) * max(1, shape.replicas)
+        for machine in self._state.running():
+            voters = machine.core.voters
+            if len(voters.ids) != count or any(each.node_id not in voters for each in home):
+                return f"{machine.name} does not list the shards' members as the voters"
+        return ""
 
     def shards(self) -> list[list[Machine]]:
         """Returns each running primary that has slots, followed by its running replicas."""

@@ -8,6 +8,7 @@ from dataclasses import replace
 from functools import partial
 
 from starling.protocol.gossip.autopilot_state import SHARDS_MIN, Shape
+from starling.protocol.spread import Spread
 from starling.tools.lib.autopilot.control import Control
 from starling.tools.lib.errors import AdminError, WaitTimeoutError
 from starling.tools.sim.autopilot.state import ManagedState
@@ -92,7 +93,9 @@ class Administrator:
         has_machines_first = self._random.random() < 0.5
         if has_machines_first:
             self._add_machines_for(shape)
-        control.scale(shape.shards, shape.replicas, shape.nodes)
+        # The clients use database 0. The others stay whole, so the home shard never retires.
+        is_growing = shape.shards > 1 and state.setup.shape.is_unsharded
+        control.scale(shape.shards, shape.replicas, shape.nodes, Spread((0,)) if is_growing else None)
         self.wanted = shape
         state.note("ADMIN", "the shape is agreed")
         if self._random.random() < 0.8:
@@ -105,8 +108,14 @@ class Administrator:
 
     def _scale(self, _: SimProcess, control: Control) -> None:
         shape = self._state.config().shape
-        shards = shape.shards + 1 if shape.shards == SHARDS_MIN else self._random.choice((3, 3, 3, 4, 5))
-        self._set_shape(control, Shape(shards, shape.replicas))
+        if self._state.setup.shape.is_unsharded:
+            shards = self._random.choice([each for each in (1, 2, 3) if each != shape.shards])
+            self._set_shape(
+                control, Shape(shards, 2 if shards == 1 else max(1, self._state.cluster.required_replicas))
+            )
+        else:
+            shards = shape.shards + 1 if shape.shards == SHARDS_MIN else self._random.choice((3, 3, 3, 4, 5))
+            self._set_shape(control, Shape(shards, shape.replicas))
 
     def _change_replicas(self, _: SimProcess, control: Control) -> None:
         shape = self._state.config().shape
@@ -116,7 +125,7 @@ class Administrator:
         """Shrinks the cluster as a Helm upgrade does. The surplus machines stop when the tool returns."""
         state = self._state
         config = state.config()
-        shape = Shape(1, 2) if config.shape.is_unsharded else Shape(SHARDS_MIN, config.shape.replicas)
+        shape = Shape(1, 2) if state.setup.shape.is_unsharded else Shape(SHARDS_MIN, config.shape.replicas)
         if config.drained or max(state.setup.seeds) >= shape.size or state.setup.maxmemory:
             return
         state.note("ADMIN", f"scale to {shape} on {shape.size} nodes")
@@ -161,22 +170,25 @@ class Administrator:
         if setup.shape.is_unsharded:
             shape = _other_replicas(setup.shape)
             name, value = "cluster-replicas", shape.replicas
-        if self._has_changed_directives or setup.maxmemory or shape.size > _NODES_MAX:
+        # Each part of the shape follows its own directive.
+        part = name.removeprefix("cluster-")
+        wanted = replace(state.config().shape, nodes=0, **{part: value})
+        if self._has_changed_directives or setup.maxmemory or wanted.size > _NODES_MAX:
             return
         self._has_changed_directives = True
         state.note("ADMIN", f"{name} becomes {value}")
-        setup.shape = self.wanted = shape
+        setup.shape, self.wanted = shape, self.wanted and replace(self.wanted, **{part: value})
         for machine in state.machines():
             machine.configure(name, value)
             process.sleep(self._random.uniform(0, 0.1))
         # A later `starling scale` would race with the directives.
-        while replace(state.config().shape, nodes=0) != shape:
+        while getattr(state.config().shape, part) != value:
             process.sleep(0.1)
             # A fault may have kept the command from a node.
             for machine in state.running():
                 if getattr(machine.node.options, name.replace("-", "_")) != value:
                     machine.configure(name, value)
-        self._add_machines_for(shape)
+        self._add_machines_for(wanted)
 
 
 def _other_replicas(shape: Shape) -> Shape:

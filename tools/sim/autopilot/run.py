@@ -74,7 +74,7 @@ def _new_state(
     shards, replicas = rng.choice(((3, 1), (3, 1), (3, 1), (3, 1), (4, 1), (4, 1), (3, 2)))
     shape = Shape(shards, 0 if has_no_replicas else max(replicas, acks or 0))
     if unsharded:
-        shape, kinds = Shape(1, rng.choice((2, 2, 4))), kinds - {"scale", "memory"}
+        shape, kinds = Shape(1, rng.choice((2, 2, 4))), kinds - {"memory"}
     outage = draw_outage(seed, kinds)
     if outage == "dead-candidate" or (outage and not unsharded and rng.random() < 0.5):
         shape = Shape(1, 4) if unsharded else Shape(3, 2)

@@ -127,8 +127,8 @@ def test_no_voter_can_stop_until_the_node_with_the_new_disk_votes(operate, monke
     new, other = cluster.replicas
     with monkeypatch.context() as patch:
         patch.setattr(
-            "starling.cluster.core.failover.voter_lists.voter_changes.VoterChanges._wanted",
-            lambda _, ids: ids,
+            "starling.cluster.core.failover.voter_lists.wanted.WantedVoters.ids",
+            lambda self: self._voters.ids,
         )
         new_disk(new)
         cluster.until(lambda: new.node_id in cluster.primary.core.agreed_in_sync, 30_000)

@@ -9,9 +9,9 @@ from starling.cluster.core.autopilot.steps import OpenStep
 from starling.cluster.core.coordination.voters import Witnesses
 from starling.cluster.core.data.shared_content import Content
 from starling.cluster.core.discovery.seeds import Seeds
-from starling.cluster.core.state.voters import Voters
 from starling.cluster.core.shared.catch_up import CatchUp
 from starling.cluster.core.shared.editor import Editor
+from starling.cluster.core.state.voters import Voters
 from starling.cluster.node.autopilot.host import AutopilotHost
 from starling.protocol.gossip.autopilot_state import Shape, StepKind
 from starling.tools.sim.autopilot.run import _Run, try_autopilot
