@@ -386,6 +386,7 @@ def _cluster(ctx: Context, out: InfoText) -> None:
     out.add("cluster_enabled", 0 if core is None else 1)
     if core is not None and core.management.is_managed:
         out.add("cluster_autopilot_enabled", 1)
+        out.add("cluster_spread_databases", str(core.management.spread))
     if stage := ctx.server.import_stage.name:
         out.add("import_stage", stage)
         out.add("import_connected", int(ctx.server.import_stage.importer[0] in ctx.server.sessions))

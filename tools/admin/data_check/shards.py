@@ -14,7 +14,7 @@ UNKNOWN: Address = ("", 0)
 
 
 def connect(entry: Address, access: Access) -> Cluster:
-    """Like Cluster(), but also takes a plain server, or the standalone port of an unsharded cluster."""
+    """Like Cluster(), but also takes a plain server, or the standalone port of a cluster."""
     cluster = Cluster(entry, access, report=print_error, allows_standalone=True)
     if not cluster.is_standalone:
         return cluster

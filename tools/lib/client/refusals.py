@@ -49,13 +49,13 @@ def not_a_cluster_node(client: Client) -> str:
 
 
 def hidden_cluster(client: Client) -> str:
-    """Returns an error if a server that looks standalone is an unsharded cluster, and otherwise ""."""
-    if config(client, "cluster-unsharded") != "yes" or config(client, "cluster-enabled") != "yes":
+    """Returns an error if a server that looks standalone is a cluster's standalone-port, and otherwise ""."""
+    if config(client, "cluster-enabled") != "yes":
         return ""
     name = "port" if config(client, "tls-cluster") != "yes" else "tls-port"
     return (
-        f"{show(client.address)} is a standalone port, which hides the unsharded cluster behind it; "
-        f"use a node's `{name}`, such as the primary's, {config(client, name)}"
+        f"{show(client.address)} is a standalone port, which hides the cluster behind it; "
+        f"use a node's `{name}`, such as {config(client, name)}"
     )
 
 

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Iterable
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from dataclasses import dataclass, field, replace
 
+from starling.protocol.spread import ALL_SPREAD, NONE_SPREAD, Spread, parse_spread
 from starling.tools.lib.client.connection import (
     Access,
     Address,
@@ -26,7 +27,7 @@ from starling.tools.lib.errors import AdminError
 from starling.tools.lib.nodes.identity import ClusterIdentity, ReplicationIdentity
 from starling.tools.lib.nodes.replicas import listed_replicas
 from starling.tools.lib.nodes.slots import ALL_SLOTS, SLOT_COUNT, show_ranges
-from starling.tools.lib.nodes.standalone import find_servers
+from starling.tools.lib.nodes.standalone import find_servers, routing_node
 from starling.tools.lib.nodes.topology import UNUSABLE_FLAGS, Cluster, Member, view
 
 
@@ -141,6 +142,18 @@ class Nodes:
             layout.shards.append(Shard(own.address, replicas, own.slots, own.id, own.epoch, open_slots))
         return layout
 
+    def spread(self, layout: Layout) -> Spread:
+        """Reads the spread databases. It uses INFO, because the tools' users may lack CLUSTER INFO."""
+        if not self.is_managed:
+            return ALL_SPREAD if self.is_cluster else NONE_SPREAD
+        client = self.client(next((each.primary for each in layout.serving), self.entry))
+        if listed := info(client, "cluster").get("cluster_spread_databases"):
+            return parse_spread(listed)
+        # Release 2.0 lacks that field, and its clusters never change their kind.
+        if unsharded := config(client, "cluster-unsharded"):
+            return NONE_SPREAD if unsharded == "yes" else ALL_SPREAD
+        return NONE_SPREAD if [each.slots for each in layout.serving] == [ALL_SLOTS] else ALL_SPREAD
+
     def _wait_until_loaded(self, client: Client) -> None:
         try:
             when_loaded(lambda: client.call("PING"), self._report)
@@ -156,6 +169,17 @@ class Nodes:
         if self._replication is not None:
             self._replication.learn(fields)
         return Shard(self.entry, listed_replicas(fields, "online"))
+
+
+def nodes_with_streams(entry: Address, access: Access, report: Callable[[str], None]) -> Nodes:
+    """Like Nodes(), for a tool that reads snapshots or streams. It bypasses a routing standalone port."""
+    nodes = Nodes(entry, access, report)
+    with ExitStack() as stack:
+        stack.callback(nodes.close)
+        if not nodes.is_cluster and (node := routing_node(nodes.client(entry), access)):
+            return Nodes(node, access, report)
+        stack.pop_all()
+    return nodes
 
 
 class _ClientTopology(Cluster):

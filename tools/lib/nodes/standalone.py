@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable
 from contextlib import closing, suppress
 
 from starling.protocol.data_check import OPTION
-from starling.tools.lib.client.connection import Access, Address, Client, ServerError, info, show
+from starling.tools.lib.client.connection import Access, Address, Client, ServerError, config, info, show
 from starling.tools.lib.client.refusals import hidden_cluster
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.nodes.identity import ReplicationIdentity, server_fields
@@ -49,7 +49,7 @@ def path_from_primary(connect: Callable[[Address], Client], entry: Address) -> l
 
 
 def member_address(client: Client, access: Access) -> Address:
-    """Returns the primary's own port for a standalone port, and otherwise the client's address."""
+    """Returns a node's own port for a standalone port, and otherwise the client's address."""
     with suppress(ServerError):
         if info(client, "cluster").get("cluster_enabled") == "1":
             return client.address
@@ -60,8 +60,26 @@ def member_address(client: Client, access: Access) -> Address:
     raise AdminError(advice)
 
 
+def routing_node(client: Client, access: Access) -> Address | None:
+    """Returns the own port of a node whose standalone port routes requests, and so refuses replication."""
+    if not (advice := hidden_cluster(client)):
+        return None
+    [reply] = client.pipeline([("REPLCONF", OPTION, "address")])
+    if not (isinstance(reply, ServerError) and reply.code == "ERR"):
+        return None
+    address = client.address[0], int(config(client, "tls-port" if access.tls else "port") or 0)
+    with suppress(AdminError), closing(Client(address, access)) as node:
+        # That port may be another server's. A spare shares no history, but has our connection.
+        histories = {info(each, "replication")["master_replid"] for each in (node, client)}
+        if len(histories) == 1 or node.call("CLIENT", "LIST", "ID", client.call("CLIENT", "ID")):
+            return address
+    raise AdminError(advice)
+
+
 def primary_behind(client: Client, access: Access) -> Address:
     """Like member_address(), but needs no CONFIG. A server that hides no cluster replies ERR."""
+    if node := routing_node(client, access):
+        return node
     host, port = client.call("REPLCONF", OPTION, "address")
     with closing(Client((host.decode() or client.address[0], port), access)) as member:
         # From outside the cluster's network, that address may belong to another server.
