@@ -6,6 +6,7 @@
 - `REPLCONF archive-point LAG` returns a NodeState. LAG is the age in milliseconds of the newest complete
   restore point, or -1 if there is none. `none` reports no lag, and `off` retires the archiver. Until
   then, a cluster or server that has had a report expects more, even after a restart.
+  With both whole and spread databases, it must be spelled as POINT_WITH_SPREAD.
 - `REPLCONF archive-hold MS` pauses the writes of the other clients, until this client's next write or for
   MS milliseconds. 0 ends that. With it, `starling undo` can replace a key that is written all the time.
 """
@@ -20,6 +21,10 @@ from starling.protocol.values import mutable
 
 STREAM_OPTION: Final = "archive-stream"
 POINT_OPTION: Final = "archive-point"
+POINT_WITH_SPREAD: Final = "archive-Point"
+"""How a client that reads `NodeState.spread` spells it. Nodes of 2.0 ignore the case, and take no further
+argument. An archiver of 2.0 would store points that lack most keys of the whole databases.
+"""
 HOLD_OPTION: Final = "archive-hold"
 HOLD_MS_MAX: Final = 2000
 NO_CONTINUE: Final = "NOCONTINUE"
@@ -102,6 +107,8 @@ class NodeState:
     """Where the stream's last write ends, or -1 if that is unknown. Pings follow it."""
     hidden_slots: list[list[int]] = field(default_factory=list)
     """The ranges in which the stream's writes are those of an atomic slot migration, and not of clients."""
+    spread: str = "all"
+    """The spread databases (protocol/spread.py). For an unsharded node of 2.0, the default does no harm."""
 
     def encode(self) -> bytes:
         return json.dumps(asdict(self), separators=(",", ":")).encode()

@@ -23,6 +23,7 @@ from rich.filesize import decimal
 from starling.protocol.keyslot import key_slot
 from starling.protocol.rdb.errors import UnsupportedKey
 from starling.protocol.rdb.file_records import AuxField, FunctionLibrary
+from starling.protocol.spread import ALL_SPREAD
 from starling.tools.lib.bulk.indexes.redisearch import RedisIndexes
 from starling.tools.lib.bulk.reading import shared_state
 from starling.tools.lib.bulk.reading.pause import PAUSE_LEASE_S, PAUSE_LEASE_S_MAX, Pause, PauseError
@@ -38,6 +39,7 @@ from starling.tools.lib.files.temporary import TemporarySpaceError
 from starling.tools.lib.nodes.layout import Layout, Nodes
 from starling.tools.lib.nodes.retry import UnstableClusterError, is_unavailable
 from starling.tools.lib.nodes.slots import ranges, show_ranges
+from starling.tools.lib.nodes.spread import slot_in
 from starling.tools.lib.settings.copying import count_entries
 from starling.tools.lib.settings.state import Entries
 from starling.tools.lib.storage.folder import BackupFolder, shard_file_name
@@ -68,6 +70,7 @@ class Backup:
         self._pause_lease_s = PAUSE_LEASE_S
         self._created = ""
         self._shared: Entries = {}
+        self._spread = ALL_SPREAD
 
     def run(self, where: str) -> Manifest:
         """Writes a complete backup to a directory or URL, or raises AdminError and leaves no backup there."""
@@ -78,6 +81,7 @@ class Backup:
                 entries = self._describe(folder, copies)
                 is_consistent = self._options.consistent or len(copies) == 1
                 manifest = Manifest(self._created, self._nodes.is_cluster, is_consistent, entries)
+                manifest.spread = self._spread
                 if self._shared:
                     folder.write(SHARED_NAME, data := shared_state.encode(self._shared))
                     manifest.shared_sha256 = sha256(data).hexdigest()
@@ -132,6 +136,7 @@ class Backup:
 
     def _copy(self, folder: BackupFolder) -> list[ShardCopy]:
         layout, cancel = self._stable_layout(), Event()
+        self._spread = self._nodes.spread(layout)
         self._shared = shared_state.fetch(self._nodes, layout, say)
         copies = [
             ShardCopy(shard, shard_file_name(index), self._nodes.access, self._avoided, cancel)
@@ -203,7 +208,7 @@ class Backup:
             for part in file.parts():
                 if isinstance(part, (FunctionLibrary, AuxField)):
                     continue
-                if key_slot(part.key) not in copy.shard.slots:
+                if slot_in(self._spread, part.database, key_slot(part.key)) not in copy.shard.slots:
                     strays += 1
                     continue
                 if isinstance(part, UnsupportedKey):

@@ -13,7 +13,7 @@ from starling.tools.lib.client.connection import Access, ServerError, parse_addr
 from starling.tools.lib.console.interrupts import sigterm_as_interrupt
 from starling.tools.lib.console.output import say
 from starling.tools.lib.errors import AdminError
-from starling.tools.lib.nodes.layout import Nodes
+from starling.tools.lib.nodes.layout import nodes_with_streams
 lazy from starling.tools.backup.backup import Backup, BackupOptions
 lazy from starling.tools.lib.bulk.reading.snapshot import EXPORT_ADVICE
 
@@ -45,7 +45,7 @@ def backup(
     """Back up a Starling, Redis or Valkey cluster or server: one RDB file per shard, and a manifest."""
     access = access.to_any_release()  # An operator wants a backup before the upgrade.
     try:
-        with sigterm_as_interrupt(), closing(Nodes(parse_address(where), access, say)) as nodes:
+        with sigterm_as_interrupt(), closing(nodes_with_streams(parse_address(where), access, say)) as nodes:
             Backup(nodes, BackupOptions(consistent, allow_partial, timeout)).run(location)
     except ServerError as error:
         advice = f". Without PSYNC, {EXPORT_ADVICE}" if "'psync'" in error.reply.lower() else ""

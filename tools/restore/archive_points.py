@@ -16,7 +16,7 @@ from starling.tools.lib.archives.objects import hole_in
 from starling.tools.lib.archives.points import Point, Share, choose_shares
 from starling.tools.lib.archives.replay import restore_files
 from starling.tools.lib.bulk.reading import shared_state
-from starling.tools.lib.bulk.reading.inputs import InputFile
+from starling.tools.lib.bulk.reading.inputs import InputFile, SlotFilter
 from starling.tools.lib.console.output import say
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.files.temporary import temporary_space
@@ -34,10 +34,10 @@ def point_files(
     patterns: Sequence[bytes],
     *,
     with_settings: bool,
-    slots: frozenset[int] = ALL_SLOTS,
+    wanted: SlotFilter | None = None,
     check_members: Callable[[Collection[str]], None] = lambda _: None,
 ) -> Iterator[tuple[list[InputFile], Entries]]:
-    """Without a time, it takes the newest point. With `slots`, it takes only the shards that have them.
+    """Without a time, it takes the newest point. It takes only the shards with `wanted` keys.
 
     `check_members` gets the node ids of the archived cluster. Raises AdminError, or OSError for the storage.
     """
@@ -50,7 +50,11 @@ def point_files(
 
     files: list[InputFile] = []
 
+    def slots_of(point: Point) -> frozenset[int]:
+        return ALL_SLOTS if wanted is None else wanted.needed_slots(point.spread)
+
     def shares_of(point: Point) -> list[Share]:
+        slots = slots_of(point)
         return [_within(each, slots) for each in choose_shares(point.shards) if each.slots & slots]
 
     def replay(point: Point) -> None:
@@ -59,7 +63,7 @@ def point_files(
     with temporary_space("the restore point"):
         folder = tempfile.TemporaryDirectory(prefix="starling-")
     with folder:
-        point = download_chosen(catalog, choose, Path(folder.name), slots, replay)
+        point = download_chosen(catalog, choose, Path(folder.name), slots_of, replay)
         say(f"The restore point is {show_time(point.time_ms)}.")
         if time_ms is None:
             _warn_of_later_points(catalog, point)
@@ -71,7 +75,7 @@ def point_files(
                     f"{each.shard.address} had not answered since {show_time(each.shard.read_ms)}"
                 )
         for loss in given_up(catalog):
-            if loss.serial <= point.serial and loss.slots & slots:
+            if loss.serial <= point.serial and loss.slots & slots_of(point):
                 say(f"warning: this point may lack a whole shard: {loss.describe('HOST:PORT', location)}")
         wants_shared = point.shared and with_settings
         shared = shared_state.decode(catalog.objects.shared(point.shared)) if wants_shared else {}
@@ -80,7 +84,7 @@ def point_files(
 
 def _within(share: Share, slots: frozenset[int]) -> Share:
     arriving = {slot: source for slot, source in share.arriving.items() if slot in slots}
-    return Share(share.shard, share.owned & slots, arriving)
+    return replace(share, owned=share.owned & slots, arriving=arriving)
 
 
 def _warn_of_drop(point: Point) -> None:

@@ -13,6 +13,8 @@ from dataclasses import replace
 
 from starling.protocol.rdb.errors import UnsupportedKey
 from starling.protocol.rdb.file_records import KeyRecord
+from starling.protocol.spread import HOME_SLOT
+from starling.tools.lib.bulk.indexes import definitions as indexes
 from starling.tools.lib.bulk.reading.inputs import Inputs
 from starling.tools.lib.bulk.writing import values
 from starling.tools.lib.bulk.writing.passes import Comparison, Passes
@@ -35,6 +37,7 @@ from starling.tools.lib.nodes.migrations import cluster_migrations
 from starling.tools.lib.nodes.replicas import shortage
 from starling.tools.lib.nodes.retry import UnstableClusterError, await_target
 from starling.tools.lib.nodes.slots import ALL_SLOTS, show_slots
+from starling.tools.lib.nodes.spread import slot_in
 from starling.tools.lib.nodes.topology import Cluster, own_view
 from starling.tools.restore.restore import Restore, RestoreOptions
 
@@ -164,12 +167,12 @@ class LostShardsRestore(Restore):
 
     def _growth(self, held: Counter[int]) -> dict[int, int]:
         """Estimates the memory of the missing keys. A shard that runs out of it may evict its own."""
-        found, keys = Comparison(), Counter[int]()
+        found, keys = Comparison(self._target.spread), Counter[int]()
         for slot, key in self._survey.selected_keys():
             if not (isinstance(key, UnsupportedKey) or 0 < key.expire_ms <= self._target.now_ms()):
                 pieces = [key.record] if isinstance(key, KeyRecord) else key.pieces()
-                found.add_growth(key.key, sum(map(values.growth, pieces)), exists=False)
-                keys[slot] += 1
+                found.add_growth(key.database, key.key, sum(map(values.growth, pieces)), exists=False)
+                keys[slot_in(found.spread, key.database, slot)] += 1
         return {
             slot: found.growth[slot] * max(count - held[slot], 0) // count for slot, count in keys.items()
         }
@@ -183,4 +186,16 @@ class LostShardsRestore(Restore):
         if any(each.slots for each in cluster.primaries if each.id in survivors.lost_ids):
             raise AdminError("a lost node has returned, and keeps the slots that had not been reassigned yet")
         wait_for_agreement(cluster)
+        if HOME_SLOT in survivors.slots and 0 not in self._target.spread:
+            self._restore_home_indexes()
         return keys
+
+    def _restore_home_indexes(self) -> None:
+        """The indexes of a whole database are lost with the home shard."""
+        sources = [file.definitions() for file in self._inputs.files if HOME_SLOT in file.slots]
+        if requests := indexes.merged(sources):
+            home = self._survivors.cluster.owner(HOME_SLOT)
+            assert home is not None
+            client, skips = self._survivors.cluster.client(home), self._options.skip_unsupported
+            if count := await_target(lambda: indexes.create(client, requests, skips=skips)):
+                say(f"Created {counted(count, 'search index', 'search indexes')}.")

@@ -9,12 +9,12 @@ from typing import NamedTuple
 from starling.tools.lib.archives.catalog import open_catalog, show_time
 from starling.tools.lib.archives.given_up import given_up
 from starling.tools.lib.archives.objects import read_identity
-from starling.tools.lib.bulk.reading.inputs import Inputs
+from starling.tools.lib.bulk.reading.inputs import Inputs, SlotFilter
 from starling.tools.lib.client.connection import Access, Address, show
 from starling.tools.lib.console.output import say
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.nodes.layout import Nodes
-from starling.tools.lib.nodes.slots import ALL_SLOTS
+from starling.tools.lib.nodes.retry import await_target
 from starling.tools.lib.storage.locations import Location, open_location
 from starling.tools.lib.storage.remote import local_path
 from starling.tools.restore.archive_points import point_files
@@ -45,6 +45,10 @@ def prepared(
         archive = archive if archive is not None and read_identity(archive) else None
         if survivors is not None and not (slots := survivors.slots):
             raise AdminError(_nothing_lost(address, archive))
+        wanted = None
+        if slots is not None:
+            spread = await_target(lambda: nodes.spread(nodes.layout()))
+            wanted = SlotFilter(slots, spread, is_fixed=lost_shards)
         check = survivors.require_member if survivors else lambda _: None
         if archive is not None:
             found = point_files(
@@ -52,16 +56,16 @@ def prepared(
                 at_ms,
                 patterns,
                 with_settings=options.with_settings,
-                slots=slots or ALL_SLOTS,
+                wanted=wanted,
                 check_members=check,
             )
             files, shared = stack.enter_context(found)
-            inputs = Inputs(files, database, patterns, shared, slots)
+            inputs = Inputs(files, database, patterns, shared, wanted)
         elif at_ms is not None:
             raise AdminError(f"--at needs one archive, and {' '.join(sources)} is none")
         else:
             paths = [stack.enter_context(local_path(each)) for each in sources]
-            inputs = Inputs(paths, database, patterns, slots=slots)
+            inputs = Inputs(paths, database, patterns, slots=wanted)
             if survivors:
                 _check_backup(inputs, survivors)
         yield LostShardsRestore(survivors, inputs, options) if survivors else Restore(nodes, inputs, options)

@@ -6,8 +6,10 @@ from collections import Counter, defaultdict
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
+from starling.protocol.spread import ALL_SPREAD, Spread
 from starling.tools.lib.console.quoting import quoted
 from starling.tools.lib.console.stages import Findings
+from starling.tools.lib.nodes.spread import slot_in
 from starling.tools.undo import notes
 from starling.tools.undo.groups import Groups
 from starling.tools.undo.key_list import Action
@@ -23,6 +25,7 @@ type Unit = list[Row]
 class Totals:
     """`growth` has about how many bytes the undo adds to each slot."""
 
+    spread: Spread = ALL_SPREAD
     keys: defaultdict[Action, Findings] = field(default_factory=lambda: defaultdict(Findings))
     growth: Counter[int] = field(default_factory=Counter)
     first_conflict: str = ""
@@ -92,7 +95,8 @@ class Plan:
                 continue
             elif row.differs and action is not Action.NONE:
                 added = _weight(row.wanted) if action is Action.RESTORE else 0
-                totals.growth[row.slot] += added - _weight(row.actual) + len(row.key) * (row.actual is None)
+                slot = slot_in(totals.spread, row.database, row.slot)
+                totals.growth[slot] += added - _weight(row.actual) + len(row.key) * (row.actual is None)
             totals.keys[action].add(row.database, row.key)
             if action is not Action.NONE:
                 yield action, row.database, row.key, reason

@@ -17,7 +17,7 @@ from starling.tools.undo import dependence, notes
 from starling.tools.undo.groups import Groups
 from starling.tools.undo.naming import Naming
 from starling.tools.undo.start import Start
-from starling.tools.undo.store import Row
+from starling.tools.undo.store import Row, Scope
 from starling.tools.undo.survey import Survey
 
 DEPENDENT = "later writes depend on a bad one:"
@@ -127,11 +127,12 @@ class Replay:
         databases = range(shard.state.databases) if argv[0] == b"FLUSHALL" else [database]
         ends = self._before.get(shard.stream, shard), shard
         slots = {*ends[0].claim, *shard.claim, *(int(slot) for each in ends for slot in each.state.importing)}
+        scope = Scope(databases, slots, shard.spread or ends[0].spread)
         if is_bad:
             entry = self._skipping(is_flush=True)
-            return store.skip_flush(databases, slots, entry, None if self._naming.has_all_keys else covers)
+            return store.skip_flush(scope, entry, None if self._naming.has_all_keys else covers)
         is_kept = self._dependents is Dependents.KEEP
-        return store.flush(databases, slots, "" if is_kept else f"{DEPENDENT} {self._show(argv[0])}")
+        return store.flush(scope, "" if is_kept else f"{DEPENDENT} {self._show(argv[0])}")
 
     def _skipping(self, *, is_flush: bool = False) -> bytes:
         """Records that the wanted values lack the current write. One that is not archived has no id."""

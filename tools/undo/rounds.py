@@ -15,6 +15,7 @@ from starling.tools.lib.errors import AdminError
 from starling.tools.undo.following import Follower
 from starling.tools.undo.live import LiveKeys
 from starling.tools.undo.plan import Plan, Unit
+from starling.tools.undo.store import Row
 from starling.tools.undo.workspace import Workspace
 
 _LIVE_ROUNDS, _ARCHIVE_ROUNDS = 6, 3
@@ -72,15 +73,15 @@ class Rounds:
         first = unit[0]
         for hold_ms in _HOLDS_MS:
             self._follower.catch_up()
-            self._hold(first.slot, hold_ms)
+            self._hold(first, hold_ms)
             try:
                 self._follower.catch_up()
                 unit = self._new_plan().unit_of(first.id)
                 if not (unit and self._live.write([unit], in_pieces=False)):
                     return
             finally:
-                self._hold(first.slot, 0)
+                self._hold(first, 0)
 
-    def _hold(self, slot: int, hold_ms: int) -> None:
+    def _hold(self, row: Row, hold_ms: int) -> None:
         with suppress(AdminError):
-            self._router.run(0, slot, [(b"REPLCONF", HOLD_OPTION, hold_ms)])
+            self._router.run(row.database, row.slot, [(b"REPLCONF", HOLD_OPTION, hold_ms)])

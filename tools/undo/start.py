@@ -23,11 +23,13 @@ from starling.tools.lib.console.output import out
 from starling.tools.lib.console.stages import Stage
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.files.temporary import temporary_space
+from starling.tools.lib.nodes.slots import ALL_SLOTS
+from starling.tools.lib.nodes.spread import slot_in
 from starling.tools.undo.dependence import linked_keys, split, unknown_result, used_keys
 from starling.tools.undo.groups import Groups
 from starling.tools.undo.indexes import Indexes
 from starling.tools.undo.local_server import LocalServer
-from starling.tools.undo.store import KeyStore
+from starling.tools.undo.store import KeyStore, Scope
 from starling.tools.undo.survey import KEYS_MAX, Survey
 from starling.tools.undo.values import Value
 from starling.tools.undo.workspace import Workspace
@@ -42,21 +44,27 @@ class Start:
     def __init__(self, catalog: Catalog, survey: Survey, store: KeyStore) -> None:
         """Raises AdminError, or OSError for the storage."""
         self.databases: dict[str, int] = {}
-        self._survey, slots = survey, survey.slots
+        self._survey = survey
         with temporary_space("the restore point"):
             folder = tempfile.TemporaryDirectory(prefix="starling-")
         with folder:
             self._folder = Path(folder.name)
             self.point: Point = download_chosen(
-                catalog, partial(catalog.point_at, survey.start_ms), self._folder, slots
+                catalog, partial(catalog.point_at, survey.start_ms), self._folder, survey.slots
             )
+            slots = survey.slots(self.point)
             shares = [each for each in choose_shares(self.point.shards) if each.slots & slots]
             state = max((each.state for each in self.point.shards), key=lambda each: each.databases)
             self.workspace = Workspace(store, state)
             self.indexes = Indexes(state) if survey.may_drop_indexes else None
             with Stage(out, f"reading the keys of {show_time(self.point.time_ms)}") as self._stage:
                 for share in shares:
-                    self._replay(share.shard, share.owned, self.workspace)
+                    if share is shares[0] and share.owned != ALL_SLOTS:
+                        # Before a growth, its writes have passed data between any slots and databases.
+                        self._replay(share, ALL_SLOTS, self.workspace)
+                        store.keep_only(Scope(range(state.databases), share.owned, share.spread))
+                    else:
+                        self._replay(share, share.owned, self.workspace)
                     if not share.arriving:
                         shutil.rmtree(self._folder / share.shard.stream)
                 for share in (each for each in shares if each.arriving):
@@ -67,11 +75,15 @@ class Start:
         store, deleted = self.workspace.store, left_to_sources(share, lambda _: ())
         store.remove_missing()
         with closing(KeyStore()) as arriving:
-            self._replay(share.shard, frozenset(share.arriving), Workspace(arriving, share.shard.state))
+            self._replay(share, frozenset(share.arriving), Workspace(arriving, share.shard.state))
             rows = (each for each in arriving.all() if (each.database, each.key) not in deleted)
+            rows = (
+                each for each in rows if slot_in(share.spread, each.database, each.slot) in share.arriving
+            )
             store.add((each.database, each.key, each.slot, arriving.read(each.actual)) for each in rows)
 
-    def _replay(self, shard: ShardPoint, slots: frozenset[int], keys: Workspace) -> None:
+    def _replay(self, share: Share, slots: frozenset[int], keys: Workspace) -> None:
+        shard = share.shard
         is_needed, recent, run = self._needed(shard, slots), keys.recent, keys.actual.run
         keys.store.add(self._snapshot_keys(shard, is_needed, keys.wanted))
         keys.set_time(self.point.time_ms)
@@ -88,7 +100,7 @@ class Start:
                 if self.indexes is not None:
                     self.indexes.apply([command], 0, is_bad=False)
                 if name in OF_ALL_KEYS:
-                    _apply_to_all(keys, shard, slots, database, argv)
+                    _apply_to_all(keys, share, slots, database, argv)
                 else:
                     _apply(keys, is_needed, database, argv)
             keys.make_room(CHUNK_BYTES)
@@ -139,10 +151,11 @@ def _apply(keys: Workspace, is_needed: Callable[[bytes], bool], database: int, w
 
 
 def _apply_to_all(
-    keys: Workspace, shard: ShardPoint, slots: frozenset[int], database: int, argv: list[bytes]
+    keys: Workspace, share: Share, slots: frozenset[int], database: int, argv: list[bytes]
 ) -> None:
     keys.clear()
     if argv[0] == b"SWAPDB":
         keys.store.swap(int(argv[1]), int(argv[2]))
     else:
-        keys.store.flush(range(shard.state.databases) if argv[0] == b"FLUSHALL" else [database], slots)
+        databases = range(share.shard.state.databases) if argv[0] == b"FLUSHALL" else [database]
+        keys.store.flush(Scope(databases, slots, share.spread))

@@ -9,13 +9,16 @@ from __future__ import annotations
 import os
 import sqlite3
 import tempfile
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from itertools import starmap
 from struct import Struct
+from typing import NamedTuple
 
 from starling.protocol.keyslot import key_slot
+from starling.protocol.spread import HOME_SLOT, Spread
 from starling.tools.lib.files.temporary import discard, temporary_space
+from starling.tools.lib.nodes.spread import is_mixed
 from starling.tools.undo.values import Value
 
 type Reference = bytes | None
@@ -39,12 +42,21 @@ CREATE TABLE scope (slot INTEGER PRIMARY KEY);
 """
 
 
+class Scope(NamedTuple):
+    """The keys that a shard with these `slots` has in some `databases`."""
+
+    databases: Sequence[int]
+    slots: Collection[int]
+    spread: Spread
+
+
 @dataclass(slots=True)
 class Row:
     id: int
     database: int
     key: bytes
     slot: int
+    """The key's hash slot, even in a whole database."""
     actual: Reference = None
     wanted: Reference = None
     is_affected: bool = False
@@ -150,6 +162,9 @@ class KeyStore:
     def remove_missing(self) -> None:
         self._sql.execute("DELETE FROM keys WHERE actual IS NULL")
 
+    def keep_only(self, scope: Scope) -> None:
+        self._sql.execute(f"DELETE FROM keys WHERE NOT ({self._scope(scope)})")
+
     def all(self) -> Iterator[Row]:
         return self._rows("1")
 
@@ -167,20 +182,18 @@ class KeyStore:
             yield from starmap(Row, found)
             after = found[-1][0]
 
-    def flush(self, databases: Sequence[int], slots: Iterable[int], reason: str = "") -> None:
+    def flush(self, scope: Scope, reason: str = "") -> None:
         """Applies a good flush. With a `reason`, the keys that differ become conflicts."""
         self._sql.execute(
             "UPDATE keys SET "
             "reason = iif(is_affected AND differs AND wanted NOT NULL AND reason = '', ?, reason), "
-            f"{_EMPTY} WHERE {self._scope(databases, slots)} AND (wanted NOT NULL OR differs OR is_affected)",
+            f"{_EMPTY} WHERE {self._scope(scope)} AND (wanted NOT NULL OR differs OR is_affected)",
             [reason],
         )
 
-    def skip_flush(
-        self, databases: Sequence[int], slots: Iterable[int], entry: bytes, covers: Covers | None
-    ) -> None:
+    def skip_flush(self, scope: Scope, entry: bytes, covers: Covers | None) -> None:
         """Applies a bad flush to the actual values, and to the wanted ones that `covers` leaves out."""
-        where = f"{self._scope(databases, slots)} AND actual NOT NULL"
+        where = f"{self._scope(scope)} AND actual NOT NULL"
         if covers is not None:
             self._sql.create_function("covers", 2, covers)
             self._sql.execute(f"UPDATE keys SET {_EMPTY} WHERE {where} AND NOT covers(db, key)")
@@ -190,12 +203,14 @@ class KeyStore:
             [entry],
         )
 
-    def _scope(self, databases: Sequence[int], slots: Iterable[int]) -> str:
+    def _scope(self, scope: Scope) -> str:
+        databases, slots, spread = scope
         self._sql.execute("DELETE FROM scope")
         self._sql.executemany("INSERT INTO scope VALUES (?)", ((each,) for each in slots))
         # A scan in the order of the rows is much faster than one by the index, unless the database is small.
         column = "+db" if 0 in databases else "db"
-        return f"{column} IN ({', '.join(map(str, databases))}) AND slot IN scope"
+        slot = f"iif(db IN ({spread}), slot, {HOME_SLOT})" if is_mixed(spread) else "slot"
+        return f"{column} IN ({', '.join(map(str, databases))}) AND {slot} IN scope"
 
     def swap(self, one: int, other: int) -> None:
         """Applies a good SWAPDB. The detour over negative numbers keeps the names unique."""

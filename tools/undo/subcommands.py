@@ -18,7 +18,7 @@ from starling.tools.lib.console.interrupts import sigterm_as_interrupt
 from starling.tools.lib.console.output import say
 from starling.tools.lib.console.times import parse_period_ms
 from starling.tools.lib.errors import AdminError
-from starling.tools.lib.nodes.layout import Nodes
+from starling.tools.lib.nodes.layout import nodes_with_streams
 from starling.tools.lib.nodes.standalone import member_address
 lazy from starling.tools.lib.archives.selection import CommandFilter
 lazy from starling.tools.lib.storage.locations import open_location
@@ -137,6 +137,6 @@ def undo(
         options = UndoOptions(naming, *parse_period_ms(start, end), last_flush, list_path, dependents)
         with closing(Client(parse_address(where), access)) as entry:
             address = member_address(entry, access)
-        with closing(Nodes(address, access, say)) as nodes:
+        with closing(nodes_with_streams(address, access, say)) as nodes:
             run = Undo(nodes, open_location(place), options)
             run.run(partial(confirm, yes=yes))

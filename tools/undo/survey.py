@@ -6,6 +6,7 @@ from collections import Counter
 from functools import partial
 
 from starling.protocol.keyslot import key_slot
+from starling.protocol.spread import HOME_SLOT
 from starling.tools.lib.archives.catalog import Catalog, show_time
 from starling.tools.lib.archives.points import Point
 from starling.tools.lib.archives.writes import OF_ALL_KEYS, Writes, only_key, writes_after, written_keys
@@ -13,6 +14,7 @@ from starling.tools.lib.console.output import out
 from starling.tools.lib.console.stages import Stage
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.nodes.slots import ALL_SLOTS
+from starling.tools.lib.nodes.spread import is_mixed
 from starling.tools.undo.dependence import linked_keys
 from starling.tools.undo.groups import Groups
 from starling.tools.undo.naming import FLUSHES, Naming, changes_indexes
@@ -74,12 +76,11 @@ class Survey:
     def is_linked(self, key: bytes) -> bool:
         return self._has_too_many or key in self.linked
 
-    @property
-    def slots(self) -> frozenset[int]:
-        """Those of the needed keys. Any shard may have the newest definitions of the indexes."""
+    def slots(self, point: Point) -> frozenset[int]:
+        """Returns those of the needed keys. Any shard may have the newest definitions of the indexes."""
         if self._has_too_many or self._has_flush or self.may_drop_indexes:
             return ALL_SLOTS
-        return frozenset(map(key_slot, self._keys))
+        return frozenset(map(key_slot, self._keys)).union([HOME_SLOT] * is_mixed(point.spread))
 
     def _reach(self, point: Point) -> None:
         """A stream that begins with keys lacks their last writes, so an earlier point cannot be replayed."""

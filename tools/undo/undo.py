@@ -163,7 +163,7 @@ class Undo:
         return Plan(self._keys.store, self._replay.together, self._options.naming, self._target.now_ms())
 
     def _list(self) -> Totals:
-        write_list(self._path, self._plan().lines(totals := Totals()))
+        write_list(self._path, self._plan().lines(totals := Totals(self._target.spread)))
         return totals
 
     def _dropped_indexes(self, start: Start) -> indexes.Requests:

@@ -11,6 +11,7 @@ from starling.cluster.spec.options import DIRECTIVES
 from starling.protocol.archiving import (
     ALIASES_DIRECTIVE,
     HOLD_MS_MAX,
+    POINT_WITH_SPREAD,
     REPLAY_DIRECTIVES,
     NodeState,
     encode_aliases,
@@ -32,7 +33,7 @@ def has_data_to_archive(server: Server) -> bool:
     return not (core.me.is_replica or is_unsettled or server.import_stage.name)
 
 
-def answer_point(server: Server, lag: bytes) -> Reply:
+def answer_point(server: Server, option: bytes, lag: bytes) -> Reply:
     """Records the archiver's lag and returns a NodeState. With `off`, forgets a retired archiver instead."""
     if lag.lower() == b"off":
         server.primary_side.archive.retire()
@@ -42,6 +43,9 @@ def answer_point(server: Server, lag: bytes) -> Reply:
         if lag_ms is None or lag_ms < -1:
             return ErrorReply(b"ERR The lag must be a number of milliseconds, -1, none or off")
         server.primary_side.archive.record(lag_ms, server.clock.monotonic_ms())
+    spread = server.spread
+    if spread and spread.has_whole and option != POINT_WITH_SPREAD.encode():
+        return ErrorReply(b"ERR This cluster has whole and spread databases; upgrade the starling tool")
     # A transaction or script enters the stream only when it ends.
     if server.scripting.running is not None:
         return ErrorReply(b"BUSY No restore point can be taken while a script is running")
@@ -61,6 +65,7 @@ def answer_point(server: Server, lag: bytes) -> Reply:
         settings=_replay_settings(server),
         database=replication.database,
         data_offset=replication.data_offset,
+        spread=str(spread),
     )
     if replication.earlier_ids:
         state.earlier_id, state.earlier_offset = replication.earlier_ids[0]

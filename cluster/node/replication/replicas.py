@@ -410,7 +410,7 @@ class ReplicaLinks:
         if kind == "REPLCONF" and len(argv) > 1 and argv[1].lower() == data_check.OPTION:
             return self._data_check.handle(session, argv[2:])
         if kind == "REPLCONF" and len(argv) == 3 and argv[1].lower() == archiving.POINT_OPTION.encode():
-            return answer_point(self._host.server, argv[2])
+            return answer_point(self._host.server, argv[1], argv[2])
         if kind == "REPLCONF" and len(argv) == 3 and argv[1].lower() == archiving.HOLD_OPTION.encode():
             return answer_hold(self._host.server, session, argv[2])
         channel = self._channel(session)

@@ -220,8 +220,8 @@ def test_a_damaged_object_is_named(starling, tmp_path, folder, harm):
 
 
 def test_a_later_version_is_refused(starling, tmp_path):
-    (tmp_path / "archive.json").write_text(json.dumps({"format": segments.FORMAT, "version": 3, "id": "x"}))
-    assert "version 3" in starling("archive", "list", str(tmp_path), code=1).err
+    (tmp_path / "archive.json").write_text(json.dumps({"format": segments.FORMAT, "version": 4, "id": "x"}))
+    assert "version 4" in starling("archive", "list", str(tmp_path), code=1).err
 
 
 def test_a_key_that_leaves_the_cluster_is_logged_as_deleted(source, archiver, starling):

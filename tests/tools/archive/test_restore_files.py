@@ -9,6 +9,7 @@ from starling.protocol.keyslot import key_slot
 from starling.protocol.rdb.file_records import KeyRecord
 from starling.protocol.rdb.records import HashRecord, ListRecord, SetRecord
 from starling.protocol.resp.primitives import encode_command
+from starling.protocol.spread import ALL_SPREAD, Spread
 from starling.tools.lib.archives import replay
 from starling.tools.lib.archives.download import BASE, STREAM
 from starling.tools.lib.bulk.reading.inputs import InputFile, Inputs
@@ -33,8 +34,8 @@ def downloaded(folder, name, keys, commands, libraries=()):
     (aof / STREAM).write_bytes(b"".join(encode_command(each.encode().split(b" ")) for each in commands))
     (aof / "node.aof.manifest").write_text(f"file {BASE} seq 1 type b\nfile {STREAM} seq 1 type i\n")
     state = NodeState(True, "", 0, databases=4)
-    shard = SimpleNamespace(stream=name, address=name, state=state, read_ms=0)
-    return SimpleNamespace(shard=shard, slots=ALL_SLOTS, arriving={})
+    shard = SimpleNamespace(stream=name, address=name, state=state, read_ms=0, spread=ALL_SPREAD)
+    return SimpleNamespace(shard=shard, slots=ALL_SLOTS, arriving={}, spread=ALL_SPREAD)
 
 
 def contents(files):
@@ -57,6 +58,18 @@ def test_the_source_of_a_moving_slot_overrides_its_keys_only_in_their_databases(
         (0, b"{a}held", b"source", 0),
         (2, b"{a}held", b"target", 0),
         (0, b"{a}deleted", b"target", 0),
+    }
+
+
+def test_a_moving_slot_takes_no_key_of_a_whole_database_along(tmp_path):
+    keys = [(database, b"{a}key", b"home") for database in (0, 1)]
+    home = downloaded(tmp_path, "home", keys, IDLE)
+    source = downloaded(tmp_path, "source", [(database, key, b"source") for database, key, _ in keys], IDLE)
+    home.spread = source.spread = Spread((1,))
+    home.arriving, source.slots = {key_slot(b"a"): source.shard}, frozenset([key_slot(b"a")])
+    assert contents(replay.restore_files([home, source], tmp_path)) == {
+        (0, b"{a}key", b"home", 0),
+        (1, b"{a}key", b"source", 0),
     }
 
 

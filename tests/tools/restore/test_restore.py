@@ -236,7 +236,7 @@ def test_damaged_inputs_are_refused_before_anything_is_written(source, server, s
     assert "SHA-256" in refused(shard, data[:-8] + bytes(8))
     assert "is damaged" in refused(manifest, text.encode()[:-20])
     assert "not the manifest" in refused(manifest, b"[]")
-    assert "has version 2" in refused(manifest, edited(version=2))
+    assert "has version 3" in refused(manifest, edited(version=3))
     assert "not the name of a file" in refused(manifest, edited(file="../dump.rdb"))
     assert "shard-1.rdb is missing" in refused(manifest, edited(file="shard-1.rdb"))
     assert "slot range" in refused(manifest, edited(slots=[[0, 16384]]))

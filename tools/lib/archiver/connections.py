@@ -13,7 +13,7 @@ from hashlib import sha256
 from ipaddress import ip_address
 from typing import Any
 
-from starling.protocol.archiving import POINT_OPTION, NodeState
+from starling.protocol.archiving import POINT_WITH_SPREAD, NodeState
 from starling.tools.lib.archiver.opening import Cluster
 from starling.tools.lib.archiver.outside import Copy, Feed, View
 from starling.tools.lib.archives.objects import Objects
@@ -159,7 +159,7 @@ def recognize(nodes: Nodes) -> Cluster:
 
 def node_state(client: Client, lag: int | str) -> NodeState:
     try:
-        return NodeState.decode(client.call("REPLCONF", POINT_OPTION, lag))
+        return NodeState.decode(client.call("REPLCONF", POINT_WITH_SPREAD, lag))
     except ServerError as error:
         if error.code != "ERR" or "starling_version" in info(client, "server"):
             raise

@@ -67,7 +67,7 @@ def open_archive(
         raise AdminError(f"another archiver is writing to {location}")
     opened = _continued(objects, newest, cluster, say) if (newest := objects.newest()) else Opened(objects, 0)
     if description != (objects.identity, segments.VERSION):
-        if description is not None:  # Release 1.4 must refuse the archive from now on.
+        if description is not None:  # Earlier releases must refuse the archive from now on.
             location.delete(ARCHIVE_NAME)
         try:
             objects.describe()

@@ -33,7 +33,7 @@ def download_chosen(
     catalog: Catalog,
     choose: Callable[[], Point],
     folder: Path,
-    slots: frozenset[int] = ALL_SLOTS,
+    slots_of: Callable[[Point], frozenset[int]] = lambda _: ALL_SLOTS,
     meanwhile: Callable[[Point], None] = lambda _: None,
 ) -> Point:
     """Downloads the shards that have some of the slots, and returns their point.
@@ -42,6 +42,7 @@ def download_chosen(
     """
     while True:
         point = choose()
+        slots = slots_of(point)
         try:
             shards = [each.shard for each in choose_shares(point.shards) if each.slots & slots]
             download(catalog, shards, point, folder, meanwhile)

@@ -7,9 +7,12 @@ from dataclasses import dataclass, field
 from functools import lru_cache
 
 from starling.protocol.archiving import NodeState
+from starling.protocol.spread import ALL_SPREAD, HOME_SLOT, Spread, parse_spread
 from starling.tools.lib.nodes.slots import ALL_SLOTS, from_ranges, show_slots
+from starling.tools.lib.nodes.spread import is_mixed
 
 _slots_of = lru_cache(maxsize=8)(from_ranges)
+_spread_of = lru_cache(maxsize=8)(parse_spread)
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,6 +60,10 @@ class ShardPoint:
     @property
     def claim(self) -> frozenset[int]:
         return _slots_of(tuple(map(tuple, self.state.slots)))
+
+    @property
+    def spread(self) -> Spread:
+        return _spread_of(self.state.spread)
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,6 +117,10 @@ class Point:
         return [each.snapshot for each in self.shards if each.snapshot is not None]
 
     @property
+    def spread(self) -> Spread:
+        return _common_spread(owners(self.shards))
+
+    @property
     def first(self) -> int:
         """The first segment that a restore of this point reads."""
         return min((each.first for each in self.snapshots), default=self.number)
@@ -132,6 +143,8 @@ class Share:
     owned: frozenset[int]
     arriving: dict[int, ShardPoint] = field(default_factory=dict)
     """The source of each slot that is moving here key by key. That has the last word on its keys."""
+    spread: Spread = ALL_SPREAD
+    """That of the point. Only the share with the home slot has the whole databases."""
 
     @property
     def slots(self) -> frozenset[int]:
@@ -175,7 +188,18 @@ def choose_shares(shards: Sequence[ShardPoint]) -> list[Share]:
         raise NotRestorableError(
             f"slots are moving to {unread[0].address}, which has not answered since its source", unread
         )
-    return sorted((each for each in shares if each.slots), key=lambda each: 0 not in each.owned)
+    spread = _common_spread(shares)
+    for each in shares:
+        each.spread = spread
+    return sorted((each for each in shares if each.slots), key=lambda each: HOME_SLOT not in each.owned)
+
+
+def _common_spread(shares: Sequence[Share]) -> Spread:
+    """The set changes only while one shard has all slots. So if the shards differ, that one was read before a
+    growth, and the others know the set by which they have got their keys.
+    """
+    spreads = (each.shard.spread for each in shares if each.owned)
+    return max(spreads, key=lambda each: (is_mixed(each), bool(each)), default=ALL_SPREAD)
 
 
 def _add_targets(source: Share, shares: list[Share]) -> list[ShardPoint]:

@@ -1,4 +1,4 @@
-"""A point as format version 2 stores it. Stored archives fix these names, whatever the live classes become.
+"""A point as an archive stores it. Stored archives fix these names, whatever the live classes become.
 
 Readers ignore unknown members, so a later release can add some.
 """
@@ -8,6 +8,7 @@ from __future__ import annotations
 from typing import NotRequired, TypedDict
 
 from starling.protocol.archiving import NodeState
+from starling.protocol.spread import parse_spread
 from starling.tools.lib.archives import names
 from starling.tools.lib.archives.points import Drop, Point, ShardPoint, Snapshot
 
@@ -48,6 +49,7 @@ class ShardRecord(TypedDict):
     database: NotRequired[int]
     hidden_slots: NotRequired[list[list[int]]]
     quiet_since: NotRequired[int | None]
+    spread: NotRequired[str]
 
 
 class DropRecord(TypedDict):
@@ -171,6 +173,7 @@ def _shard_record(shard: ShardPoint) -> ShardRecord:
         deletions=shard.deletions,
         database=state.database,
         hidden_slots=state.hidden_slots,
+        spread=state.spread,
     )
 
 
@@ -194,6 +197,7 @@ def _shard(record: ShardRecord) -> ShardPoint:
         keys=record["keys"],
         database=record.get("database", -1),
         hidden_slots=record.get("hidden_slots", []),
+        spread=str(parse_spread(str(record.get("spread", "all")))),
     )
     return ShardPoint(
         stream=record["stream"],

@@ -18,6 +18,7 @@ from starling.tools.lib.archives.temporary_node import replayed
 from starling.tools.lib.bulk.reading.inputs import InputFile
 from starling.tools.lib.bulk.reading.rdb_file import RdbFile
 from starling.tools.lib.bulk.writing.functions import library_name
+from starling.tools.lib.nodes.spread import slot_in
 lazy from starling.tools.lib.archives.used_keys import Patched, extract, used_keys
 
 _NO_WRITE = re.compile(
@@ -46,6 +47,7 @@ def restore_files(shares: Sequence[Share], folder: Path, patterns: Sequence[byte
         files[stream] = InputFile(
             rdb,
             owned=share.slots,
+            spread=share.spread,
             skipped_libraries={code for name, code in libraries.items() if name in names},
         )
         names.update(libraries)
@@ -114,5 +116,6 @@ def left_to_sources(share: Share, keys_of: Callable[[str], Iterable[DatabaseKey]
         names = (each.encode("latin-1") for each in source.state.in_doubt)
         deleted = zip(source.state.in_doubt_databases or repeat(0), names, strict=False)
         held = chain(keys_of(source.stream), deleted)
-        keys.update(each for each in held if share.arriving.get(key_slot(each[1])) is source)
+        slots = {slot for slot, each in share.arriving.items() if each is source}
+        keys.update(each for each in held if slot_in(share.spread, each[0], key_slot(each[1])) in slots)
     return keys

@@ -20,7 +20,7 @@ from starling.tools.lib.archives.points import Point
 from starling.tools.lib.archives.records import from_record, to_record
 
 FORMAT = "starling-archive"
-VERSION = 2
+VERSION = 3
 """Raise it only for a change that older readers would misread. They ignore unknown members."""
 
 _MAGIC = b"STARLOG2"

@@ -24,6 +24,7 @@ from starling.tools.lib.archives.arrivals import CHUNK_BYTES, Chunk, intervals
 from starling.tools.lib.archives.catalog import Catalog, show_time
 from starling.tools.lib.archives.points import Point, ShardPoint
 from starling.tools.lib.errors import AdminError
+from starling.tools.lib.nodes.spread import slot_in
 
 UNKNOWN_DATABASE = -1
 """The points of release 1.4 do not say which database a stream has selected."""
@@ -122,7 +123,7 @@ class StreamParser:
         state = shard.state
         self.database = state.database if state.databases > 1 else 0
         self._reader, self._offset = hiredis.Reader(notEnoughData=None), state.offset
-        self._with_moves = with_moves
+        self._with_moves, self._spread = with_moves, shard.spread
         self._hidden = (
             0 if with_moves else slotset.from_ranges((low, high) for low, high in state.hidden_slots)
         )
@@ -172,7 +173,7 @@ class StreamParser:
 
     def _is_hidden(self, argv: list[bytes]) -> bool:
         keys = written_keys(argv)
-        return bool(keys and self._hidden >> key_slot(keys[0]) & 1)
+        return bool(keys and self._hidden >> slot_in(self._spread, self.database, key_slot(keys[0])) & 1)
 
     def _learn(self, argv: list[bytes], writes: list[list[Command]]) -> tuple[bytes, bytes] | None:
         """Returns None for a command that is no write, after it has noted its effect."""
@@ -188,6 +189,8 @@ class StreamParser:
             self._transaction = None
         elif name == b"REPLCONF" and slot_records.is_record(argv) and not self._with_moves:
             record = slot_records.decode(argv[2])
+            if record.spread is not None:
+                self._spread = record.spread.spread
             if record.migrations is not None:
                 migrations = migration_records.from_text(record.migrations).values()
                 owned = record.claim.slots if record.claim else 0

@@ -8,14 +8,19 @@ from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from typing import Any
 
+from starling.protocol.spread import ALL_SPREAD, Spread, parse_spread
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.nodes.slots import SLOT_COUNT
+from starling.tools.lib.nodes.spread import is_mixed
 
 NAME = "manifest.json"
 SHARED_NAME = "shared.json"
 FORMAT = "starling-backup"
-VERSION = 1
-"""Raise the version only for a change that older readers would misread. They ignore unknown fields."""
+VERSION = 2
+"""Raise the version only for a change that older readers would misread. They ignore unknown fields.
+
+A backup without both whole and spread databases has version 1, which release 2.0 restores correctly.
+"""
 _BYTES_MAX = 16 << 20
 _Requests = list[list[bytes]]
 _INDEX_POSITIONS = {"FT.ALTER": 1, "FT.SYNUPDATE": 1, "FT.ALIASADD": 2}
@@ -65,10 +70,12 @@ class Manifest:
     shards: list[ShardEntry]
     shared_sha256: str = ""
     """The checksum of the file with the shared state, or "" if there is none."""
+    spread: Spread = ALL_SPREAD
 
     def text(self) -> str:
         """Returns the content of the manifest file."""
-        return json.dumps({"format": FORMAT, "version": VERSION, **asdict(self)}, indent=2) + "\n"
+        fields = {"format": FORMAT, "version": VERSION if is_mixed(self.spread) else 1, **asdict(self)}
+        return json.dumps(fields | {"spread": str(self.spread)}, indent=2) + "\n"
 
 
 def read_manifest(path: Path) -> Manifest:
@@ -86,9 +93,9 @@ def read_manifest(path: Path) -> Manifest:
 def _parse(fields: Any, path: Path) -> Manifest:
     if not isinstance(fields, dict) or fields.get("format") != FORMAT:
         raise AdminError(f"{path} is not the manifest of a Starling backup")
-    if fields["version"] != VERSION:
+    if fields["version"] not in range(1, VERSION + 1):
         raise AdminError(
-            f"{path} has version {fields['version']!r}, and this release reads version {VERSION}"
+            f"{path} has version {fields['version']!r}, and this release reads the versions up to {VERSION}"
         )
     shards = [_shard(each) for each in fields["shards"]]
     if not shards:
@@ -101,7 +108,8 @@ def _parse(fields: Any, path: Path) -> Manifest:
             raise ValueError(f"the slot range {first}-{last} is invalid or overlaps another")
         end = last + 1
     created, shared = str(fields["created"]), str(fields.get("shared_sha256", ""))
-    return Manifest(created, bool(fields["cluster"]), bool(fields["consistent"]), shards, shared)
+    spread = parse_spread(str(fields.get("spread", "all" if len(shards) > 1 else "none")))
+    return Manifest(created, bool(fields["cluster"]), bool(fields["consistent"]), shards, shared, spread)
 
 
 def _shard(fields: Any) -> ShardEntry:

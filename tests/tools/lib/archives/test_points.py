@@ -115,3 +115,11 @@ def test_a_move_to_an_unknown_node_is_no_restore_point():
     source.state.migrating = {"5": "b"}
     with pytest.raises(NotRestorableError, match="slot 5 is moving to the node b"):
         choose_shares([source])
+
+
+@pytest.mark.parametrize(("before", "after"), [("none", "1"), ("none", "all"), ("all", "1")])
+def test_a_shard_that_was_read_before_a_growth_takes_the_set_of_the_new_one(before, after):
+    """A reading of release 2.0 says `all`."""
+    home, new, spare = shard("home", [(0, 16383)], 1), shard("new", [(9000, 16383)], 2), shard("spare")
+    home.state.spread, new.state.spread, spare.state.spread = before, after, "7"
+    assert [str(each.spread) for each in choose_shares([spare, new, home])] == [after, after]

@@ -10,6 +10,7 @@ from itertools import chain
 from pathlib import Path
 from typing import NamedTuple, TypeAlias
 
+from starling.protocol import slot_records
 from starling.protocol.aof_manifest import CorruptManifest, parse_manifest
 from starling.protocol.glob import matcher
 from starling.protocol.keyslot import key_slot
@@ -18,12 +19,14 @@ from starling.protocol.rdb.file_records import AuxField, FunctionLibrary, KeyRec
 from starling.protocol.rdb.records import FIELD_EXPIRY_MAX_MS, HashRecord, Record
 from starling.protocol.search_definitions import AUX_FIELD, NO_DEFINITIONS, Definitions
 from starling.protocol.slot_records import DatabaseKey
+from starling.protocol.spread import ALL_SPREAD, HOME_SLOT, NONE_SPREAD, Spread
 from starling.tools.lib.bulk.indexes.definitions import merged
 from starling.tools.lib.bulk.reading import shared_state
 from starling.tools.lib.bulk.reading.large_key import LargeKey
 from starling.tools.lib.bulk.reading.rdb_file import RdbFile
 from starling.tools.lib.errors import AdminError
-from starling.tools.lib.nodes.slots import ALL_SLOTS, from_ranges, ranges, show_slots
+from starling.tools.lib.nodes.slots import ALL_SLOTS, from_ranges, show_slots
+from starling.tools.lib.nodes.spread import is_mixed, slot_in
 from starling.tools.lib.settings.state import Entries
 from starling.tools.lib.storage import manifest
 from starling.tools.lib.storage.manifest import Manifest, ShardEntry, read_manifest
@@ -51,12 +54,8 @@ class InputFile:
     """The time of its data, if that is not when the file was written."""
     shift_ms: int = 0
     """What to add to the expiry of each key and hash field."""
-
-    def within(self, slots: frozenset[int]) -> InputFile:
-        """Returns this file with only the keys of some slots."""
-        if self.entry is None:
-            return replace(self, owned=self.slots & slots)
-        return replace(self, entry=replace(self.entry, slots=ranges(self.slots & slots), keys=None))
+    spread: Spread = NONE_SPREAD
+    """That of its cluster. The keys of a whole database count only if `slots` has the home slot."""
 
     def time_ms(self) -> int:
         """Returns the time of its data. Raises AdminError."""
@@ -65,6 +64,13 @@ class InputFile:
         if not (created := self._aux_field(b"ctime")).isdigit():
             raise AdminError(f"{self.rdb.path} does not say when it was written")
         return int(created) * 1000
+
+    def saved_spread(self) -> Spread:
+        """Returns the spread databases that the node has recorded in the file."""
+        with suppress(AdminError, ValueError):  # The survey reports a damaged file.
+            if saved := slot_records.decode(self._aux_field(slot_records.RDB_FIELD)).spread:
+                return saved.spread
+        return ALL_SPREAD
 
     def _aux_field(self, name: bytes) -> bytes:
         for part in self.rdb.parts():
@@ -112,6 +118,24 @@ class InputFile:
             raise AdminError(f"{path} is damaged: its SHA-256 checksum differs from the manifest's")
 
 
+class SlotFilter(NamedTuple):
+    """Selects the keys that a cluster with this `spread` has in these `slots`."""
+
+    slots: frozenset[int]
+    spread: Spread = NONE_SPREAD
+    is_fixed: bool = False
+    """Unless this is set, a file's own spread databases count, if it has any."""
+
+    def spread_for(self, source: Spread) -> Spread:
+        return source if source and not self.is_fixed else self.spread
+
+    def needed_slots(self, source: Spread) -> frozenset[int]:
+        """Returns the slots in which a cluster with the `source` databases has those keys."""
+        if (spread := self.spread_for(source)) == source or not (is_mixed(spread) or is_mixed(source)):
+            return self.slots
+        return ALL_SLOTS if HOME_SLOT in self.slots else self.slots | {HOME_SLOT}
+
+
 class IndexSource(NamedTuple):
     """The definitions in some `files` of one cluster or server. `backup_files` is 0 without a manifest."""
 
@@ -137,7 +161,7 @@ class Inputs:
         database: int | None,
         patterns: Sequence[bytes] = (),
         shared: Entries | None = None,
-        slots: frozenset[int] | None = None,
+        slots: SlotFilter | None = None,
     ) -> None:
         self.manifests: dict[Path, Manifest] = {}
         """The manifests of the backups that were named as a whole."""
@@ -149,9 +173,10 @@ class Inputs:
         self.files = [*{file.rdb.path.resolve(): file for file in files}.values()]
         self.slots = slots
         if slots is not None:
-            if absent := slots.difference(*(file.slots for file in self.files)):
+            needed = frozenset().union(*(slots.needed_slots(file.spread) for file in self.files))
+            if absent := needed.difference(*(file.slots for file in self.files)):
                 raise AdminError(f"the files lack the slots {show_slots(absent)}")
-            self.files = [file.within(slots) for file in self.files if file.slots & slots]
+            self.files = [file for file in self.files if file.slots & needed]
         self.total_bytes = sum(file.rdb.size for file in self.files)
         self.database = database
         self.patterns = patterns or ([b"*"] if slots else [])
@@ -172,10 +197,12 @@ class Inputs:
             raise AdminError(f"{path} belongs to an unfinished backup")
         beside = path.with_name(manifest.NAME)
         is_shard = path.name.startswith("shard-") and beside.exists()
-        entries = read_manifest(beside).shards if is_shard else []
-        name = path.name.removesuffix(".gz")
-        entry = next((each for each in entries if each.file == name), None)
-        return [InputFile(RdbFile(path), entry, backup_files=len(entries) if entry else 0)]
+        if is_shard:
+            content = read_manifest(beside)
+            for entry in content.shards:
+                if entry.file == path.name.removesuffix(".gz"):
+                    return [_of_backup(path, entry, content)]
+        return [InputFile(RdbFile(path))]
 
     def _backup(self, folder: Path) -> list[InputFile]:
         if not (folder / manifest.NAME).exists():
@@ -186,10 +213,7 @@ class Inputs:
                 "To load other RDB files, name the files themselves"
             )
         content = self.manifests[folder] = read_manifest(folder / manifest.NAME)
-        return [
-            InputFile(RdbFile(_shard_file(folder, entry)), entry, backup_files=len(content.shards))
-            for entry in content.shards
-        ]
+        return [_of_backup(_shard_file(folder, entry), entry, content) for entry in content.shards]
 
     @property
     def has_shared(self) -> bool:
@@ -209,7 +233,8 @@ class Inputs:
         if any(file.entry is None and file.owned is None for file in self.files):
             return True
         slots = [file.slots for file in self.files]
-        return sum(map(len, slots)) > len(frozenset().union(*slots))
+        spreads = {file.spread for file in self.files}
+        return len(spreads) > 1 or sum(map(len, slots)) > len(frozenset().union(*slots))
 
     @property
     def done_bytes(self) -> int:
@@ -219,15 +244,20 @@ class Inputs:
     def index_sources(self) -> list[IndexSource]:
         """Returns the definitions of each backup, cluster or server. Indexes cover only database 0.
 
-        Of one cluster's shards, only the newest definitions count: older ones may have a dropped index.
+        Of one cluster's shards, only the newest definitions count: older ones may have a dropped index. If
+        database 0 is whole, only those of the home shard do.
         """
         by_source: dict[object, list[tuple[Definitions, InputFile]]] = {}
+        sources = []
         for file in () if self.database or self.patterns else self.files:
+            if is_mixed(file.spread) and 0 not in file.spread:
+                if HOME_SLOT in file.slots:
+                    sources.append(IndexSource(file.definitions(), 1, 1))
+                continue
             definitions = file.definitions()
             loose = definitions.stamp.origin or file.rdb.path
             source = file.rdb.path.parent if file.entry or file.owned is not None else loose
             by_source.setdefault(source, []).append((definitions, file))
-        sources = []
         for found in by_source.values():
             newest, file = max(found, key=lambda each: each[0].version)
             sources.append(IndexSource(newest, len(found), file.backup_files))
@@ -240,13 +270,19 @@ class Inputs:
     def keys(
         self, file: InputFile, on_library: Callable[[bytes], None] = lambda _: None
     ) -> Iterator[tuple[int, Key]]:
-        """Yields a file's keys with their slots, and passes the code of its libraries to `on_library`."""
+        """Yields a file's keys with their hash slots, and passes its libraries' code to `on_library`."""
         self.current, slots, skipped = file, file.slots, file.skipped
+        spread, has_whole = file.spread, is_mixed(file.spread)
+        selected = self.slots and self.slots.slots
+        selecting = self.slots.spread_for(spread) if self.slots else spread
         self._done_bytes = sum(each.rdb.size for each in self.files[: self.files.index(file)])
         for part in file.rdb.parts():
             if type(part) is KeyRecord or isinstance(part, (LargeKey, UnsupportedKey)):
-                if (slot := key_slot(part.key)) not in slots:
+                slot = key_slot(part.key)
+                if (slot_in(spread, part.database, slot) if has_whole else slot) not in slots:
                     self.stray_key = file, part.key
+                elif selected and slot_in(selecting, part.database, slot) not in selected:
+                    continue
                 elif not (skipped and (part.database, part.key) in skipped):
                     if file.shift_ms and not isinstance(part, UnsupportedKey):
                         _shift(part, file.shift_ms)
@@ -278,6 +314,14 @@ class Inputs:
             elif key.database == self.database:
                 key.database = 0
                 yield slot, key
+
+
+def _of_backup(path: Path, entry: ShardEntry, content: Manifest) -> InputFile:
+    file = InputFile(RdbFile(path), entry, backup_files=len(content.shards), spread=content.spread)
+    # The tool of 2.0 lists no spread databases, and has not counted most keys of the whole ones.
+    if content.spread == ALL_SPREAD and is_mixed(saved := file.saved_spread()):
+        file.spread, entry.keys = saved, None
+    return file
 
 
 def _shift(key: KeyRecord | LargeKey, shift_ms: int) -> None:

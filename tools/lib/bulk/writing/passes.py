@@ -17,6 +17,7 @@ from starling.protocol.keyslot import key_slot
 from starling.protocol.rdb.errors import quote_key
 from starling.protocol.rdb.file_records import KeyRecord
 from starling.protocol.rdb.records import HashRecord, Record
+from starling.protocol.spread import Spread
 from starling.tools.lib.bulk.reading.inputs import Inputs, Key
 from starling.tools.lib.bulk.reading.large_key import LargeKey
 from starling.tools.lib.bulk.writing import values
@@ -28,6 +29,7 @@ from starling.tools.lib.console.stages import Findings, Stage
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.nodes.preflight import denials
 from starling.tools.lib.nodes.retry import await_target
+from starling.tools.lib.nodes.spread import slot_in
 
 BATCH_KEYS = 4000
 _BATCH_BYTES = 2 << 20
@@ -60,6 +62,7 @@ class _Batch:
 class Comparison:
     """How the target's keys compare with the files'. A key that has duly expired is not counted."""
 
+    spread: Spread
     equal: int = 0
     different: Findings = field(default_factory=Findings)
     missing: Findings = field(default_factory=Findings)
@@ -72,8 +75,9 @@ class Comparison:
         else:
             (self.different if exists else self.missing).add(database, key)
 
-    def add_growth(self, key: bytes, value_bytes: int, *, exists: bool) -> None:
-        self.growth[key_slot(key)] += value_bytes + (0 if exists else len(key) + _KEY_BYTES)
+    def add_growth(self, database: int, key: bytes, value_bytes: int, *, exists: bool) -> None:
+        slot = slot_in(self.spread, database, key_slot(key))
+        self.growth[slot] += value_bytes + (0 if exists else len(key) + _KEY_BYTES)
 
 
 class Passes:
@@ -112,14 +116,15 @@ class Passes:
 
     def compare(self, stage: Stage) -> Comparison:
         """Reads every key from the target, and compares it with the file's."""
-        result = Comparison()
+        result = Comparison(self._target.spread)
 
         def large(value: LargeValue, transfer: LargeTransfer) -> None:
             is_equal, exists = transfer.matches(), transfer.exists()
             result.add(value.database, value.key, is_equal=is_equal, exists=exists)
             if self._inputs.patterns and not is_equal:
                 # It counts in full, because it is built beside the target's value.
-                result.add_growth(value.key, sum(map(values.growth, value.pieces())), exists=exists)
+                size = sum(map(values.growth, value.pieces()))
+                result.add_growth(value.database, value.key, size, exists=exists)
 
         self._run(stage, partial(self._compare, result), large)
         return result
@@ -148,7 +153,8 @@ class Passes:
                     exists = expiry != values.MISSING
                     result.add(key.database, key.key, is_equal=is_equal, exists=exists)
                     if self._inputs.patterns and not is_equal:
-                        result.add_growth(key.key, values.growth(key.record, replies[start]), exists=exists)
+                        size = values.growth(key.record, replies[start])
+                        result.add_growth(key.database, key.key, size, exists=exists)
 
         return _Exchange(slots, requests, handle)
 

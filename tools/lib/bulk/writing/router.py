@@ -10,6 +10,8 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from functools import partial
 from typing import Any, TypeAlias
 
+from starling.protocol.slot_records import DatabaseKey
+from starling.protocol.spread import HOME_SLOT
 from starling.tools.lib.client.connection import Address, Arg, Clients, ServerError, checked
 from starling.tools.lib.client.refusals import Refusal, ignoring
 from starling.tools.lib.errors import AdminError
@@ -18,6 +20,7 @@ from starling.tools.lib.nodes.keyspace import in_database
 from starling.tools.lib.nodes.layout import Nodes
 from starling.tools.lib.nodes.preflight import with_directive
 from starling.tools.lib.nodes.slots import SLOT_COUNT
+from starling.tools.lib.nodes.spread import is_mixed
 
 Request: TypeAlias = tuple[Arg, ...]
 _Sent: TypeAlias = list[tuple[list[int], Future[list[Any]]]]
@@ -29,7 +32,10 @@ _REDIRECTS_WITHOUT_PAUSE = 2
 
 
 class Sender(ABC):
-    """Sends batches of requests. `retries` counts those that may have run twice or out of order."""
+    """Sends batches of requests. `retries` counts those that may have run twice or out of order.
+
+    It takes the hash slots of the keys, and sends the requests of a whole database to the home shard.
+    """
 
     retries = 0
 
@@ -61,10 +67,16 @@ class Router(Sender):
         self._clients.close()
 
     def reload(self) -> None:
-        """Reads the owner of each slot."""
-        for shard in sorted(self._nodes.layout().shards, key=lambda each: each.epoch):
+        """Reads the owner of each slot, and the spread databases."""
+        layout = self._nodes.layout()
+        self._spread = self._nodes.spread(layout)
+        for shard in sorted(layout.shards, key=lambda each: each.epoch):
             for slot in shard.slots:
                 self._owners[slot] = shard.primary
+
+    def _owners_in(self, database: int) -> list[Address | None]:
+        is_whole = is_mixed(self._spread) and database not in self._spread
+        return [self._owners[HOME_SLOT]] * SLOT_COUNT if is_whole else self._owners
 
     def start(self, database: int, slots: list[int], requests: Sequence[Request]) -> Callable[[], list[Any]]:
         """Sends the requests in the background, and returns a function that waits for their replies.
@@ -72,7 +84,7 @@ class Router(Sender):
         A reply may be a ServerError that is not transient. The function raises AdminError if no request
         succeeds for retry.RETRY_S seconds.
         """
-        if len(owners := {*map(self._owners.__getitem__, slots)}) == 1:
+        if len(owners := {*map(self._owners_in(database).__getitem__, slots)}) == 1:
             future = self._pool.submit(self._exchange, owners.pop(), database, requests)
             return partial(self._finish_one, database, slots, requests, future)
         sent = self._send(database, slots, requests, range(len(requests)), {})
@@ -86,13 +98,12 @@ class Router(Sender):
             return replies
         return self._finish(database, slots, requests, [([*range(len(requests))], future)])
 
-    def require_writable(self, slot_keys: Mapping[int, bytes]) -> None:
+    def require_writable(self, slot_keys: Mapping[int, DatabaseKey]) -> None:
         """Sends each owner an invalid SET, which gets as far as its syntax error only where a write would."""
-        slots = [*{self._owners[slot]: slot for slot in slot_keys}.values()]
-        requests: list[Request] = [(b"SET", slot_keys[slot], b"", b"-") for slot in slots]
-        for reply in self._finish(0, slots, requests, self._send(0, slots, requests, range(len(slots)), {})):
+        for slot in {self._owners[slot]: slot for slot in slot_keys}.values():
+            database, key = slot_keys[slot]
             with ignoring(Refusal.INVALID_WRITE):
-                checked([reply])
+                self.run(database, slot, [(b"SET", key, b"", b"-")])
 
     def _send(
         self,
@@ -102,7 +113,7 @@ class Router(Sender):
         indexes: Iterable[int],
         asks: dict[int, Address],
     ) -> _Sent:
-        owners = self._owners
+        owners = self._owners_in(database)
         groups: dict[Address | None, list[int]] = defaultdict(list)
         for index in indexes:
             if index in asks:

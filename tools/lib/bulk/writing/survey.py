@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from starling.protocol.rdb.errors import CorruptPayload, UnsupportedKey
 from starling.protocol.rdb.file_records import KeyRecord
 from starling.protocol.rdb.records import HashRecord, ListRecord, Record, StreamRecord
+from starling.protocol.slot_records import DatabaseKey
 from starling.tools.lib.bulk.indexes.definitions import Requests
 from starling.tools.lib.bulk.reading.inputs import InputFile, Inputs, Key
 from starling.tools.lib.bulk.reading.large_key import LargeKey
@@ -24,6 +25,7 @@ from starling.tools.lib.bulk.writing.large_values import (
 from starling.tools.lib.bulk.writing.target import Target
 from starling.tools.lib.console.stages import Findings, Stage
 from starling.tools.lib.errors import AdminError
+from starling.tools.lib.nodes.spread import is_mixed, slot_in
 
 _KEY_BYTES = 24
 """No server stores a key with less overhead."""
@@ -42,8 +44,8 @@ class Survey:
         self.expired = 0
         self.superseded = 0
         """The number of keys that occur again in a later file."""
-        self.slot_keys: dict[int, bytes] = {}
-        """One key of each slot that has any."""
+        self.slot_keys: dict[int, DatabaseKey] = {}
+        """One key of each slot that has any. Here and below, whole databases count as the home slot."""
         self.slot_bytes: dict[int, int] = defaultdict(int)
         """The least memory that each slot needs on any server."""
         self.commands: set[str] = set()
@@ -74,7 +76,7 @@ class Survey:
         return iter(()) if self._duplicates is None else self._duplicates.superseded()
 
     def selected_keys(self) -> Iterator[tuple[int, Key]]:
-        """Yields the keys to restore with their slots. Some may be expired or unsupported."""
+        """Yields the keys to restore with their hash slots. Some may be expired or unsupported."""
         if self._kept is None or self.superseded:
             return self._inputs.selected_keys(self.skipped())
         return iter(self._kept)
@@ -91,7 +93,7 @@ class Survey:
             except CorruptPayload as error:
                 raise UnreadableFileError(file.rdb.path, f"a large value is damaged: {error}") from error
             keys = self._number - before
-            if file.entry is not None and file.entry.keys not in (None, keys):
+            if file.entry is not None and not self._inputs.slots and file.entry.keys not in (None, keys):
                 raise AdminError(f"{file.rdb.path} has {keys} keys, but the manifest says {file.entry.keys}")
         self.indexes = self._inputs.index_requests()
         if self._duplicates is not None:
@@ -101,7 +103,8 @@ class Survey:
         patterns, selected, now_ms = self._inputs.patterns, self._inputs.database, self._target.now_ms()
         limit = min(LARGE_BYTES, self._target.reply_limit.size_bytes)
         matches, slot_bytes, commands = self._inputs.matches, self.slot_bytes, self.commands
-        for slot, key in self._inputs.keys(file, self._add_library):
+        spread, has_whole = self._target.spread, is_mixed(self._target.spread)
+        for hash_slot, key in self._inputs.keys(file, self._add_library):
             stage.keys = self._number = self._number + 1
             name = key.key
             if selected is not None and key.database != selected:
@@ -121,8 +124,10 @@ class Survey:
             if key.expire_ms and key.expire_ms <= now_ms:
                 self.expired += 1
                 continue
-            self.keys[key.database if selected is None else 0] += 1
-            self.slot_keys[slot] = name
+            database = key.database if selected is None else 0
+            slot = slot_in(spread, database, hash_slot) if has_whole else hash_slot
+            self.keys[database] += 1
+            self.slot_keys[slot] = database, name
             if self._duplicates is not None:
                 self._duplicates.add(self._number, key.database, name)
             size = len(name) + _KEY_BYTES
@@ -132,7 +137,7 @@ class Survey:
                 self.unfit.add(key.database, name, problem)
             slot_bytes[slot] += size
             if self._kept is not None:
-                self._keep(self._kept, slot, key)
+                self._keep(self._kept, hash_slot, key)
 
     def _keep(self, kept: list[tuple[int, Key]], slot: int, key: KeyRecord | LargeKey) -> None:
         if isinstance(key, KeyRecord):

@@ -40,6 +40,7 @@ class Target:
         clients = self.primaries(self.layout)
         if not clients:
             raise UnstableClusterError(self.layout.describe_uncovered())
+        self.spread = nodes.spread(self.layout)
         servers = [info(client) for client in clients]
         if not nodes.is_cluster and servers[0].get("role") != "master":
             raise AdminError(f"{show(nodes.entry)} is a replica; restore into its primary")
