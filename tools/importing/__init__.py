@@ -1,1 +1,1 @@
-"""`starling import`: moves a running Redis or Valkey server into an unsharded cluster."""
+"""`starling import`: moves a running Redis or Valkey server into a Starling cluster."""

@@ -11,11 +11,12 @@ from starling.tools.importing.source import Source
 from starling.tools.importing.switch import Switch
 from starling.tools.importing.target import ImportTarget
 from starling.tools.importing.write_limit import has_unmet_limit
-from starling.tools.lib.client.connection import config, info, key_count, show
+from starling.tools.lib.client.connection import info, key_count, show
 from starling.tools.lib.console.output import print_data, say
 from starling.tools.lib.console.units import counted
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.monitoring.sharding import read_report
+from starling.tools.lib.nodes.keyspace import database_sizes
 from starling.tools.lib.nodes.replicas import shortage
 from starling.tools.lib.nodes.slots import show_ranges
 
@@ -103,6 +104,14 @@ def _print_shard_log(source: Source) -> bool:
     return bool(report.recorded_ms)
 
 
+def _spreads_whole_database(source: Source, target: ImportTarget, selected: int | None) -> bool:
+    if selected is not None:
+        return selected not in source.spread and 0 in target.spread
+    with source.blamed():
+        used = {0}.union(*map(database_sizes, source.primary_clients))
+    return any(each in target.spread and each not in source.spread for each in used)
+
+
 def check_sides(source: Source, target: ImportTarget, switch: Switch, database: int | None) -> None:
     """Raises AdminError if the copy cannot succeed, and prints what the operator should know before it."""
     target.require_empty()
@@ -115,9 +124,8 @@ def check_sides(source: Source, target: ImportTarget, switch: Switch, database: 
         others = len(target.nodes.addresses) - 1 if target.nodes.is_managed else len(shard.replicas)
         if reason := shortage(target.nodes.client(shard.primary), others):
             raise AdminError(f"cannot import into {show(shard.primary)}: {reason}")
-    has_slots = source.is_cluster and config(source.primary_clients[0], "cluster-unsharded") != "yes"
     statistics = [fields for _, fields in source.reachable("commandstats", "replication")]
-    gains_slots = target.is_sharded and not has_slots
+    gains_slots = _spreads_whole_database(source, target, database)
     is_listed = gains_slots and _print_shard_log(source)
     for text in usage_warnings(
         statistics, target.primaries()[0], gains_slots=gains_slots, is_listed=is_listed

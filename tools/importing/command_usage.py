@@ -17,7 +17,7 @@ _OUR_OWN = ("ft.syndump", "ft.config", "shardlog")
 def usage_warnings(
     servers: Iterable[dict[str, str]], target: Client, *, gains_slots: bool, is_listed: bool
 ) -> Iterator[str]:
-    """`servers` has the source's INFO replies. `gains_slots` means that only the target is sharded.
+    """`servers` has the source's INFO replies. `gains_slots` means that only the target spreads a database.
 
     `is_listed` means that the source's SHARDLOG was shown, so that no guess about slots is needed.
     """

@@ -34,6 +34,7 @@ from starling.tools.lib.console.units import counted
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.nodes.keyspace import missing_database
 from starling.tools.lib.nodes.preflight import DeniedError, denials, require_size
+from starling.tools.lib.nodes.spread import hashes_in
 
 _CAUGHT_UP_S = 0.2
 _ROUNDS_WITHOUT_GAIN = 10
@@ -60,8 +61,8 @@ class Copy:
     def __init__(self, source: Source, target: ImportTarget, options: ImportOptions) -> None:
         self.feeds: dict[frozenset[int], Feed] = {}
         self.indexes = IndexCopy(skips=options.skip_unsupported)
-        self.skipped = SkippedKeys()
-        self._target, self._database = target, options.database
+        self.skipped = SkippedKeys(source.spread)
+        self._target, self._database, self._spread = target, options.database, source.spread
         self._last_database = 0
         """The highest one that the target is known to have."""
         self._blame, self._forwards_functions = source.blamed, source.streams_functions
@@ -90,7 +91,7 @@ class Copy:
             stage.done_bytes = lambda: sum(feed.snapshot_bytes for feed in feeds.values())
             inputs = Inputs([feed.await_snapshot() for feed in feeds.values()], self._database)
         for file, slots in zip(inputs.files, feeds, strict=True):
-            file.owned = slots
+            file.owned, file.spread = slots, self._spread
         self._target.shards()
         target = FrozenTarget(self._target.nodes)
         survey = Survey(inputs, target)
@@ -181,7 +182,8 @@ class Copy:
     def write(self, snapshots: Snapshots, writers: Writers) -> None:
         """Replaces the keys in the snapshots' slots, and reads every key back."""
         feeds, inputs, survey, target = snapshots
-        writers.clear(frozenset().union(*feeds))
+        slots = frozenset().union(*feeds)
+        writers.clear(lambda index: hashes_in(self._spread, self._database or index, slots))
         writers.set_libraries(survey.libraries)
         passes = Passes(inputs, survey, target, writers)
         writers.count_as_use(counts=False)
@@ -206,7 +208,7 @@ class Copy:
                 writers,
                 slots,
                 self._database,
-                is_sharded=self._target.is_sharded,
+                source_spread=self._spread,
                 require_database=self._require_database,
                 forwards_functions=self._forwards_functions,
                 indexes=self.indexes if self._decides_indexes(slots) else None,

@@ -1,4 +1,4 @@
-"""Closes one whole server by making it a read-only replica of an unsharded target.
+"""Closes one whole server by making it a read-only replica of a target without spread databases.
 
 The pause before that only spares its clients errors while neither side accepts writes, so nothing depends on
 how long it lasts. The target lets the server sync only once the import has ended.

@@ -29,12 +29,14 @@ def open_source(
     address, checked_access, is_cluster = find_entry(address, access, sentinels)
     source: Source
     switch: Switch
-    if not (is_cluster or target.is_sharded) and options.database is None:
+    if not (is_cluster or target.spread) and options.database is None:
         target.shards()  # This learns the members' addresses.
         source = OneServer(address, checked_access, lambda each: each in (upstream, *target.nodes.addresses))
         switch = Demotion(source, target, sentinels, upstream, forces_rewrite=options.rewrite_config)
     elif upstream:
-        raise AdminError("--replicate-from applies only to a whole server and an unsharded target")
+        raise AdminError(
+            "--replicate-from applies only to a whole server and a target without spread databases"
+        )
     else:
         source = SourceShards(address, checked_access)
         switch = WriteLimit(source, target, options.database, forces_rewrite=options.rewrite_config)

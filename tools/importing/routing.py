@@ -11,11 +11,13 @@ from starling.cluster.spec.command import COMMANDS
 from starling.protocol.keyslot import SLOTS, key_slot
 from starling.protocol.rdb.errors import quote_key
 from starling.protocol.search_definitions import DEFINE, definition_change
+from starling.protocol.spread import HOME_SLOT, Spread
 from starling.tools.importing.indexes import IndexCopy
 from starling.tools.importing.writer import Writers
 from starling.tools.lib.archives.writes import copy_database
 from starling.tools.lib.console.units import first_few
 from starling.tools.lib.errors import AdminError
+from starling.tools.lib.nodes.spread import hashes_in
 
 _NOT_DATA = frozenset((b"ping", b"replconf", b"multi", b"exec", b"publish", b"spublish"))
 """Transactions need no atomicity here, because the target opens only at the end of the stream."""
@@ -47,15 +49,14 @@ class StreamRouter:
         slots: frozenset[int],
         database: int | None,
         *,
-        is_sharded: bool,
+        source_spread: Spread,
         require_database: Callable[[int], None],
         forwards_functions: bool,
         indexes: IndexCopy | None = None,
     ) -> None:
         self._indexes, self._require_database = indexes, require_database
         self._writers, self._slots, self._selected = writers, slots, database
-        self._is_sharded, self._forwards_functions = is_sharded, forwards_functions
-        self._needs_keys = is_sharded or len(slots) < SLOTS
+        self._source_spread, self._forwards_functions = source_spread, forwards_functions
         self._pending: list[list[tuple[int, list[list[bytes]]]]] = [[] for _ in writers.shards]
 
     def apply(self, writes: Iterable[tuple[int, list[bytes]]]) -> None:
@@ -78,7 +79,7 @@ class StreamRouter:
             elif name == b"flushall" or (name == b"flushdb" and self._selected in (None, database)):
                 self._send()
                 is_one = name == b"flushdb" and self._selected is None
-                self._writers.clear(self._slots, database if is_one else None)
+                self._writers.clear(self._hashes_in, database if is_one else None)
                 if self._indexes is not None and (name == b"flushall" or not database):
                     self._indexes.replace(self._writers, [])
             elif name in (b"swapdb", b"move", b"copy"):
@@ -88,6 +89,10 @@ class StreamRouter:
             else:
                 self._route(name, database, argv)
         self._send()
+
+    def _hashes_in(self, database: int) -> frozenset[int]:
+        """Returns the hash slots of the keys that this stream has for a database of the target."""
+        return hashes_in(self._source_spread, self._selected or database, self._slots)
 
     def _send(self) -> None:
         pending, self._pending = self._pending, [[] for _ in self._pending]
@@ -112,8 +117,13 @@ class StreamRouter:
             if name == b"copy":
                 self._route(name, origin, [*argv[:3], b"REPLACE"])
         elif ours is None:
-            if name == b"swapdb" and self._is_sharded:
+            kinds = {each in self._writers.spread for each in (origin, destination)}
+            if name == b"swapdb" and True in kinds:
                 raise _refusal(argv, argv[1:3], "which shards refuse. The application must do without it")
+            if len(kinds) > 1:
+                raise _refusal(
+                    argv, argv[1:2], "which the target refuses between a whole and a spread database"
+                )
             self._require_database(max(origin, destination))
             self._route(name, origin, argv)
         elif destination == ours or (name, origin) == (b"swapdb", ours):
@@ -126,16 +136,17 @@ class StreamRouter:
             if database != self._selected:
                 return
             database = 0
-        if not self._needs_keys:
-            self._add(0, database, argv)
+        is_spread, owned = database in self._writers.spread, self._hashes_in(database)
+        if not is_spread and len(owned) == SLOTS:
+            self._add(HOME_SLOT, database, argv)
             return
         keys = _keys(name, argv)
         slots = set(map(key_slot, keys))
-        if not slots <= self._slots:
-            raise ReshardError(
-                f"a shard got a write for slot {min(slots - self._slots)}, which it did not own"
-            )
-        if len(slots) == 1 or not self._is_sharded:
+        if not slots <= owned:
+            raise ReshardError(f"a shard got a write for slot {min(slots - owned)}, which it did not own")
+        if not is_spread:
+            self._add(HOME_SLOT, database, argv)
+        elif len(slots) == 1:
             self._add(slots.pop(), database, argv)
         else:
             for part in _split(name, argv, keys):

@@ -16,12 +16,14 @@ from starling.protocol.rdb.errors import CorruptPayload
 from starling.protocol.rdb.module_data import read_id
 from starling.protocol.rdb.source import open_payload
 from starling.protocol.resp.primitives import encode_command
+from starling.protocol.spread import NONE_SPREAD, Spread
 from starling.protocol.value_types import declared_type
 from starling.tools.lib.archives.writes import copy_database, written_keys
 from starling.tools.lib.client.connection import Client, checked
 from starling.tools.lib.console.stages import Findings
 from starling.tools.lib.files.temporary import temporary_space
 from starling.tools.lib.nodes.keyspace import in_database
+from starling.tools.lib.nodes.spread import slot_in
 
 _TTL_COMMANDS = frozenset(b"EXPIRE PEXPIRE EXPIREAT PEXPIREAT PERSIST".split())
 _CARRIERS = frozenset(b"RENAME RENAMENX COPY MOVE".split())
@@ -35,12 +37,15 @@ def can_be_skipped(type_name: str) -> bool:
 class SkippedKeys:
     """`names` has their databases on the source. A key stays there if its own commands have emptied it."""
 
-    def __init__(self) -> None:
+    def __init__(self, spread: Spread = NONE_SPREAD) -> None:
+        self._spread = spread
         self.names: set[tuple[int, bytes]] = set()
 
     def forget(self, slots: frozenset[int], database: int | None = None) -> None:
         self.names = {
-            it for it in self.names if key_slot(it[1]) not in slots or database not in (None, it[0])
+            (index, key)
+            for index, key in self.names
+            if slot_in(self._spread, index, key_slot(key)) not in slots or database not in (None, index)
         }
 
     def filtered(

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import AbstractContextManager, contextmanager, suppress
 
+from starling.protocol.spread import NONE_SPREAD
 from starling.tools.lib.bulk.reading.feed import Feed
 from starling.tools.lib.bulk.writing import functions
 from starling.tools.lib.client.connection import (
@@ -54,6 +55,7 @@ class Source:
 
     rules: str
     streams_functions = is_cluster = False
+    spread = NONE_SPREAD
 
     def __init__(self, entry: Address, access: Access) -> None:
         self.primaries: dict[frozenset[int], Address] = {}

@@ -89,6 +89,8 @@ class SourceShards(Source):
         if self._reshard is not None:
             return
         layout.require_disjoint()
+        if not self.primaries:  # A later change matters only once slots move, which ends the import.
+            self.spread = self._nodes.spread(layout)
         if self.primaries or not layout.uncovered:
             self.primaries = self.primaries | found
         if layout.uncovered:

@@ -5,14 +5,13 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from starling.tools.lib.bulk.writing import functions
-from starling.tools.lib.client.connection import Client, config, info, key_count, show
+from starling.tools.lib.client.connection import Client, info, key_count, show
 from starling.tools.lib.client.refusals import hidden_cluster, sentinel_port
 from starling.tools.lib.console.units import counted
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.nodes import retry
-from starling.tools.lib.nodes.layout import Nodes, Shard
+from starling.tools.lib.nodes.layout import Layout, Nodes, Shard
 from starling.tools.lib.nodes.preflight import require_commands
-from starling.tools.lib.nodes.slots import ALL_SLOTS
 
 _COMMANDS = ("CLUSTER IMPORT", "CLUSTER IMPORTAPPLY", "WAIT", "FUNCTION LIST")
 
@@ -29,11 +28,10 @@ class ImportTarget:
             raise AdminError(wrong_port)
         if not nodes.is_cluster or "starling_version" not in info(entry, "server"):
             raise AdminError(
-                f"{show(nodes.entry)} is not the cluster port of a sharded or unsharded Starling cluster. "
+                f"{show(nodes.entry)} is not the cluster port of a Starling cluster. "
                 "Use `starling backup` and `starling restore` for other targets"
             )
-        unsharded = config(entry, "cluster-unsharded")
-        self.is_sharded = unsharded == "no" if unsharded else self.shards()[0].slots != ALL_SLOTS
+        self.spread = retry.await_target(lambda: nodes.spread(nodes.layout()))
 
     def shards(self) -> list[Shard]:
         """Waits until each slot has one primary, and returns the shards in slot order."""
@@ -46,6 +44,10 @@ class ImportTarget:
             return layout.serving
 
         return retry.await_target(read)
+
+    def require_same_spread(self, shards: list[Shard]) -> None:
+        if self.nodes.spread(Layout(shards)) != self.spread:
+            raise AdminError("the target has changed its spread databases during the import")
 
     def primaries(self) -> list[Client]:
         return [self.nodes.client(shard.primary) for shard in self.shards()]

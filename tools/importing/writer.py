@@ -16,6 +16,7 @@ from starling.cluster.commands.cluster.importing import COPYING
 from starling.protocol.keyslot import SLOTS, key_slot
 from starling.protocol.rdb.errors import quote_key
 from starling.protocol.resp.primitives import encode_command
+from starling.protocol.spread import HOME_SLOT
 from starling.tools.importing.target import ImportTarget
 from starling.tools.lib.bulk.writing import functions
 from starling.tools.lib.bulk.writing.router import Request, Sender
@@ -26,6 +27,7 @@ from starling.tools.lib.errors import AdminError, WaitTimeoutError
 from starling.tools.lib.nodes.replicas import needed_replicas
 from starling.tools.lib.nodes.retry import RETRY_S, UnstableClusterError, is_transient
 from starling.tools.lib.nodes.saving import await_save
+from starling.tools.lib.nodes.spread import hashes_in
 
 _TIMEOUT_S = 30.0
 _WAIT_MS = 500
@@ -50,7 +52,7 @@ class Writers(Sender):
 
     def __init__(self, target: ImportTarget) -> None:
         self._target = target
-        self.shards = target.shards()
+        self.shards, self.spread = target.shards(), target.spread
         self.owners = [0] * SLOTS
         self.clients: list[Client] = []
         self._pools: list[ThreadPoolExecutor] = []
@@ -136,6 +138,7 @@ class Writers(Sender):
             (each.primary, each.slots) for each in self.shards
         ]:
             raise UnstableClusterError("a primary or its slots have changed")
+        self._target.require_same_spread(shards)
         self.shards = shards
 
     def require_import(self) -> None:
@@ -185,6 +188,7 @@ class Writers(Sender):
     # Data
 
     def start(self, database: int, slots: list[int], requests: Sequence[Request]) -> Callable[[], list[Any]]:
+        slots = slots if database in self.spread else [HOME_SLOT] * len(slots)
         numbers = [*map(self.owners.__getitem__, slots)]
         groups: list[list[Request]] = [[] for _ in self.shards]
         for number, request in zip(numbers, requests, strict=True):
@@ -223,14 +227,15 @@ class Writers(Sender):
         batch: Batch = 0, [(b"FUNCTION", b"FLUSH"), *loads]
         self.replay([[] if held == wanted else [batch] for held in self.each(functions.installed)])
 
-    def clear(self, slots: frozenset[int], database: int | None = None) -> None:
-        """Deletes the keys of these slots, in one database or in all."""
+    def clear(self, slots_in: Callable[[int], frozenset[int]], database: int | None = None) -> None:
+        """Deletes keys in one database or in all. `slots_in` returns their hash slots in a database."""
         keyspaces = self.each(lambda client: info(client, "keyspace"))
         for number, shard in enumerate(self.shards):
             for index in (int(name.removeprefix("db")) for name in keyspaces[number]):
-                if database not in (None, index) or slots.isdisjoint(shard.slots):
+                slots, held = slots_in(index), hashes_in(self.spread, index, shard.slots)
+                if database not in (None, index) or slots.isdisjoint(held):
                     continue
-                if shard.slots <= slots:
+                if held <= slots:
                     self._run(number, index, [(b"FLUSHDB", b"ASYNC")])
                     continue
                 cursor = None
