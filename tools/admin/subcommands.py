@@ -53,8 +53,8 @@ from starling.tools.lib.migration.move import Method
 from starling.tools.lib.migration.resharding import (
     Measure,
     MoveOptions,
+    pinned_slots,
     plan_rebalance,
-    require_sharded,
     run_moves,
     wait_for_agreement,
 )
@@ -307,13 +307,13 @@ def reshard(
     """Move slots and their keys to a primary while clients keep running."""
     options = MoveOptions(method, parse_bytes(max_bandwidth), slots_at_once, pipeline, dry_run)
     with closing(_connect(where, access)) as cluster:
-        require_sharded(cluster)
+        pinned = pinned_slots(cluster)
         if not dry_run:
             AutopilotInfo(cluster, say).allow_slot_moves()
         _require_healthy(cluster)
         target = _primary(cluster, to)
         sources = _sources(cluster, source, target)
-        moves = plan.take({member.id: member.slots for member in sources}, target.id, slots)
+        moves = plan.take({member.id: member.slots - pinned for member in sources}, target.id, slots)
         run_moves(cluster, moves, options, partial(confirm, yes=yes))
 
 
@@ -365,7 +365,7 @@ def rebalance(
     """Move slots until each primary has its share of the slots, keys, memory or load."""
     options = MoveOptions(method, parse_bytes(max_bandwidth), slots_at_once, BATCH_KEYS, dry_run)
     with closing(_connect(where, access)) as cluster:
-        require_sharded(cluster)
+        pinned = pinned_slots(cluster)
         autopilot = AutopilotInfo(cluster, say)
         if not dry_run:
             autopilot.allow_slot_moves()
@@ -375,7 +375,7 @@ def rebalance(
         accounted_for = weights.keys() | {spare.id for spare in autopilot.spares()}
         if empty := [show(one.address) for one in cluster.primaries if one.id not in accounted_for]:
             say(f"[WARNING] Primaries without slots get none unless you pass --use-empty: {', '.join(empty)}")
-        moves = plan_rebalance(cluster, weights, by, threshold, _duration(seconds))
+        moves = plan_rebalance(cluster, weights, by, threshold, _duration(seconds), pinned)
         if moves:
             run_moves(cluster, moves, options, partial(confirm, yes=yes))
         else:

@@ -52,7 +52,7 @@ def test_all_databases_go_in_and_out_and_survive_a_failover(nodes, server, starl
     starling("restore", at(replicas[0]), source.folder / "dump.rdb", "--yes")
     assert "Backed up 199 keys" in starling("backup", at(replicas[0]), tmp_path / "backup")
     for subcommand in (["rebalance", "--dry-run"], ["reshard", "--to", at(first), "--slots", 1]):
-        assert "this cluster is unsharded" in starling(*subcommand, at(first), code=1)
+        assert "--spread DATABASES" in starling(*subcommand, at(first), code=1)
 
     nodes[first].kill()
     second = primary(replicas)

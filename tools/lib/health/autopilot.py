@@ -35,7 +35,7 @@ AUTOPILOT_WARNING = Kind(
 NO_EXTRA_VOTER = Kind(
     "no-extra-voter",
     Severity.WARNING,
-    "An unsharded cluster would lose its majority with one more voter",
+    "A cluster with one or two shards would lose its majority with one more voter",
     "Start the missing voters, or add nodes",
 )
 
@@ -88,7 +88,7 @@ def describe_autopilot(report: ClusterReport) -> str:
 
 
 def describe_voters(report: ClusterReport) -> str:
-    return f"Unsharded: {_reachable_voters(report)} of {len(report.status.voters)} voters are reachable"
+    return f"{_reachable_voters(report)} of {len(report.status.voters)} voters are reachable"
 
 
 def _reachable_voters(report: ClusterReport) -> int:

@@ -24,7 +24,8 @@ class Fitness:
         self.by_id = {each.id: each for each in report.members}
         self.voter_ids = voter_ids(report.best)
         self.quorum = len(self.voter_ids) // 2 + 1
-        self.is_unsharded = "cluster_unsharded" in report.best.fields
+        self.members_vote = "cluster_voters" in report.best.fields
+        """Whether replicas vote too, as with fewer than three shards."""
         # A node that is cut off suspects all the others.
         judges = (report.of(each) for each in report.members if each.id in self.voter_ids)
         self._suspects = {node_id for each in judges if each.is_ok for node_id in each.suspects}
@@ -68,7 +69,7 @@ class Fitness:
             return BUILDS_INDEXES
         if (status := node.fields.get("cluster_successor_status", "unknown")) != "ok":
             return f"reports cluster_successor_status:{status}"
-        return "does not vote yet" if self.is_unsharded and replica.id not in self.voter_ids else ""
+        return "does not vote yet" if self.members_vote and replica.id not in self.voter_ids else ""
 
     def likely_successors(self, primary: MemberStatus) -> list[MemberStatus]:
         """Returns the replicas that a hand-over would ask first, however far behind they are."""

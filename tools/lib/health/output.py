@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 
+from starling.protocol.spread import HOME_SLOT
 from starling.tools.lib.client.connection import show
 from starling.tools.lib.health import autopilot, nodes, releases, slots
 from starling.tools.lib.health.findings import Finding, Kind, Severity
 from starling.tools.lib.health.reports import ClusterReport
 from starling.tools.lib.health.slots import AGREEMENT, COVERAGE, describe_open
 from starling.tools.lib.nodes.slots import show_ranges
+from starling.tools.lib.nodes.spread import is_mixed, spread_in
 from starling.tools.lib.nodes.topology import Member
 
 _HEADINGS = {Severity.CRITICAL: "Problem", Severity.ERROR: "Error", Severity.WARNING: "Warning"}
@@ -68,6 +70,9 @@ def _summary_lines(report: ClusterReport, members: Sequence[Member], kinds: set[
         yield describe_open({slot for each in members for slot in (*each.migrating, *each.importing)})
     if members and not kinds & {slots.SLOTS_UNASSIGNED, slots.SLOTS_UNSERVED}:
         yield COVERAGE
+    spread, homes = spread_in(report.best.fields), [each for each in members if HOME_SLOT in each.slots]
+    if is_mixed(spread) and homes and slots.SPREAD_DIFFERS not in kinds:
+        yield f"[OK] Spread databases: {spread}. The others are whole, on {homes[0].title}."
     if tag := {"stable": "OK", "working": "INFO"}.get(status.state):
         yield f"[{tag}] {autopilot.describe_autopilot(report)}."
     if status.voters and autopilot.NO_EXTRA_VOTER not in kinds:

@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator
 
 from starling.tools.lib.console.units import counted, show_bytes
+from starling.tools.lib.health.autopilot_status import MemberStatus
 from starling.tools.lib.health.findings import Finding, Kind, Remedy, Severity
-from starling.tools.lib.health.reports import ClusterReport
+from starling.tools.lib.health.reports import ClusterReport, names
 from starling.tools.lib.nodes.migrations import Outcome, SlotMigration, distinct
 from starling.tools.lib.nodes.slots import ALL_SLOTS, SLOT_COUNT, show_ranges
 from starling.tools.lib.nodes.topology import UNUSABLE_FLAGS, Cluster, Member
@@ -33,6 +34,13 @@ VIEWS_DIFFER = Kind(
     Severity.ERROR,
     "The nodes disagree about the owner of a slot",
     "Wait for the failover or slot move to end. If that does not help, check the cluster bus",
+)
+SPREAD_DIFFERS = Kind(
+    "spread-differs",
+    Severity.ERROR,
+    "The nodes disagree about which databases are spread over the shards",
+    "Wait for the growth or shrink to end. If that does not help, check the cluster bus",
+    is_rechecked=True,
 )
 OPEN_SLOTS = Kind(
     "open-slots",
@@ -104,6 +112,7 @@ def find(report: ClusterReport) -> Iterator[Finding]:
     views, fix = Views(report), f"starling fix {report.entry}"
     if not views.agree():
         yield VIEWS_DIFFER.found((), DISAGREEMENT)
+    yield from _differing_spreads(report)
     uncovered = views.uncovered()
     for member, state, slots in views.opened():
         remedy = Remedy(OPEN_SLOTS.remedy, fix)
@@ -121,6 +130,17 @@ def find(report: ClusterReport) -> Iterator[Finding]:
         yield SLOTS_UNASSIGNED.found((), describe_uncovered(unassigned), Remedy("Assign the slots", command))
     if unserved := uncovered - unassigned:
         yield SLOTS_UNSERVED.found(owners, describe_uncovered(unserved))
+
+
+def _differing_spreads(report: ClusterReport) -> Iterator[Finding]:
+    groups: dict[str, list[MemberStatus]] = {}
+    for member in report.members:
+        if listed := report.of(member).fields.get("cluster_spread_databases"):
+            groups.setdefault(listed, []).append(member)
+    if len(groups) > 1:
+        views = "; ".join(f"{listed} on {names(members)}" for listed, members in sorted(groups.items()))
+        minority = min(groups.values(), key=len)
+        yield SPREAD_DIFFERS.found(minority, f"The nodes disagree about the spread databases: {views}")
 
 
 def _reshards(views: Views) -> Iterator[Finding]:

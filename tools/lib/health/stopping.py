@@ -50,7 +50,7 @@ TOO_FEW_VOTERS = Kind(
     "stop-too-few-voters",
     Severity.CRITICAL,
     "The cluster has one or two voters, so there is no majority without the node",
-    "Grow the cluster to three shards or, if it is unsharded, to two replicas",
+    "Add replicas to a self-managing cluster, or grow the cluster to three shards",
 )
 TOO_FEW_REPLICAS = Kind(
     "stop-too-few-replicas",
@@ -259,7 +259,7 @@ class _Stop:
         report, fitness = self._report, self._fitness
         if self._status.step:
             yield CHANGING.found([], f"The autopilot is at work: {self._status.step.text}")
-        if not fitness.is_unsharded and fitness.voter_ids != {each.id for each in report.owners}:
+        if not fitness.members_vote and fitness.voter_ids != {each.id for each in report.owners}:
             yield CHANGING.found([], "The votes have not moved to the present primaries yet")
         for member in report.members:
             node = report.of(member)
@@ -438,8 +438,8 @@ class _Stop:
     # The voters without the member
 
     def _votes_for_successor(self) -> bool:
-        """With one or two shards, a hand-over needs the primary's own vote, unless it requires acks."""
-        is_needed = len(self._fitness.voter_ids) <= 2 and not self._fitness.is_unsharded
+        """If one or two primaries vote, a hand-over needs the primary's vote, unless it requires acks."""
+        is_needed = len(self._fitness.voter_ids) <= 2 and not self._fitness.members_vote
         return is_needed and self._member.slots > 0 and not self._node.write_acks.required
 
     def _majority(self) -> Iterator[Finding]:
@@ -448,8 +448,8 @@ class _Stop:
         left = voters if self._votes_for_successor() else voters - {member.id}
         cost = "The whole cluster would be down until it is back"
         shape = self._status.shape
-        wanted = shape.size if fitness.is_unsharded else max(shape.shards, len(self._report.owners))
-        if len(left) < fitness.quorum and wanted <= 2 and (fitness.is_unsharded or member.slots):
+        wanted = shape.size if fitness.members_vote else max(shape.shards, len(self._report.owners))
+        if len(left) < fitness.quorum and wanted <= 2 and (fitness.members_vote or member.slots):
             text = f"With {counted(len(voters), 'voter')}, there is no majority without {member.name}. {cost}"
             yield TOO_FEW_VOTERS.found([member], text, *self._add_voters())
             return
@@ -466,7 +466,7 @@ class _Stop:
             views.append(min(map(missing, successors), key=len))
         reasons = max(views, key=len, default=[])
         if (count := len(left) - len(reasons)) < fitness.quorum:
-            new = (each for each in self._shard if fitness.is_unsharded and each.id not in voters)
+            new = (each for each in self._shard if fitness.members_vote and each.id not in voters)
             reasons += [f"{each.name} does not vote yet" for each in new]
             text = (
                 f"Without {member.name}, {count} of {len(voters)} voters would be left, which is no majority"
@@ -505,7 +505,7 @@ class _Stop:
         return Remedy(action, f"starling scale {entry} --replicas {count}")
 
     def _add_voters(self) -> list[Remedy]:
-        if self._fitness.is_unsharded:
+        if self._fitness.members_vote:
             return [self._add_replicas(2)]
         command = f"starling config set {self._report.entry} cluster-write-acks auto"
         action = "Require no replica for the stop, so that a primary may vote for its successor"

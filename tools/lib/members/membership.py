@@ -8,6 +8,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 
+from starling.protocol.spread import HOME_SLOT
 from starling.tools.lib.client.connection import (
     Address,
     Client,
@@ -31,6 +32,7 @@ from starling.tools.lib.members.saving import save_views
 from starling.tools.lib.nodes.keyspace import database_sizes
 from starling.tools.lib.nodes.migrations import running_migrations
 from starling.tools.lib.nodes.slots import show_ranges
+from starling.tools.lib.nodes.spread import spread_of
 from starling.tools.lib.nodes.topology import Cluster, Member, known_ids, view
 from starling.tools.lib.settings.state import read_directives, read_files
 
@@ -260,6 +262,11 @@ def require_removable(cluster: Cluster, member: Member) -> None:
         raise AdminError(
             f"{member.title} does not answer and owns {len(member.slots)} slots: restart it, or reassign "
             "the slots and lose their keys with `starling fix --with-unreachable-primaries`"
+        )
+    if HOME_SLOT in member.slots and spread_of(cluster.client(member)).has_whole:
+        raise AdminError(
+            f"{member.title} owns slot {HOME_SLOT}, which has the whole databases and cannot move; "
+            "let one of its replicas take over first (starling failover)"
         )
     if member.slots:
         raise AdminError(

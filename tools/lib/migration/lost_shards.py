@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from itertools import compress
 
+from starling.protocol.spread import HOME_SLOT
 from starling.tools.lib.client.connection import (
     Client,
     ServerError,
@@ -25,6 +26,7 @@ from starling.tools.lib.migration.transfer import set_slots
 from starling.tools.lib.nodes.keyspace import count_in_database, database_sizes, in_database, keys_in_slot
 from starling.tools.lib.nodes.migrations import cluster_migrations
 from starling.tools.lib.nodes.slots import show_ranges
+from starling.tools.lib.nodes.spread import spread_of
 from starling.tools.lib.nodes.topology import Cluster, Member
 
 Report = Callable[[str], None]
@@ -62,10 +64,11 @@ def describe_loss(cluster: Cluster, given_up: set[str]) -> list[str]:
         if each.state in _HAND_OVER_STATES:
             slots[each.source_id] |= each.slots
             slots[each.target_id] |= each.slots
+    whole = ", with all whole databases" * spread_of(cluster.client(cluster.members[0])).has_whole
     return [
         f"{down[node_id].title} does not answer, and may only be paused or cut off. All its keys in "
-        f"{counted(len(slots[node_id]), 'slot')} {show_ranges(slots[node_id])} would be lost. "
-        "Their number is unknown."
+        f"{counted(len(slots[node_id]), 'slot')} {show_ranges(slots[node_id])} would be lost"
+        f"{whole * (HOME_SLOT in slots[node_id])}. Their number is unknown."
         for node_id in sorted(given_up)
         if slots[node_id]
     ]

@@ -64,10 +64,13 @@ def balance(owned: Mapping[str, frozenset[int]], weights: Mapping[str, float]) -
 
 
 def balance_by_cost(
-    owned: Mapping[str, frozenset[int]], weights: Mapping[str, float], costs: Mapping[int, float]
+    owned: Mapping[str, frozenset[int]],
+    weights: Mapping[str, float],
+    costs: Mapping[int, float],
+    pinned: frozenset[int] = frozenset(),
 ) -> list[Move]:
     """Plans the moves that give each node a share of the total cost proportional to its weight. A slot's
-    cost is its keys, memory or load.
+    cost is its keys, memory or load. The `pinned` slots count, but stay.
 
     Slots cannot be split, so the result is approximate. Only a node of weight 0 loses its last slot. Raises
     AdminError if all weights are 0.
@@ -75,8 +78,9 @@ def balance_by_cost(
     if sum(weights.values()) <= 0:
         raise AdminError("no node is left to own slots: all weights are 0")
     if not any(costs.values()):
-        return balance(owned, weights) if not all(weights.values()) else []
-    balancer = _CostBalancer(owned, weights, costs)
+        movable = {node_id: slots - pinned for node_id, slots in owned.items()}
+        return balance(movable, weights) if not all(weights.values()) else []
+    balancer = _CostBalancer(owned, weights, costs, pinned)
     balancer.place_heavy_slots()
     for node_id in sorted(owned, key=lambda node_id: (weights[node_id] > 0, node_id)):
         balancer.shed_light_slots(node_id)
@@ -89,11 +93,15 @@ class _CostBalancer:
     """
 
     def __init__(
-        self, owned: Mapping[str, frozenset[int]], weights: Mapping[str, float], costs: Mapping[int, float]
+        self,
+        owned: Mapping[str, frozenset[int]],
+        weights: Mapping[str, float],
+        costs: Mapping[int, float],
+        pinned: frozenset[int],
     ) -> None:
         self.moves: list[Move] = []
         self._costs = {slot: costs.get(slot, 0.0) for slots in owned.values() for slot in slots}
-        self._left = {node_id: set(slots) for node_id, slots in owned.items()}
+        self._left = {node_id: set(slots - pinned) for node_id, slots in owned.items()}
         self._receivers = sorted(node_id for node_id in owned if weights[node_id] > 0)
         total = sum(self._costs.values())
         self._heavy_cost = _HEAVY_SHARE * total / len(self._receivers)

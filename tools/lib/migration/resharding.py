@@ -10,7 +10,8 @@ from typing import NamedTuple
 
 import typer
 
-from starling.tools.lib.client.connection import config, show
+from starling.protocol.spread import HOME_SLOT
+from starling.tools.lib.client.connection import show
 from starling.tools.lib.client.waiting import wait_until
 from starling.tools.lib.console.interrupts import stop_requests
 from starling.tools.lib.console.output import out, print_error, say
@@ -28,6 +29,7 @@ from starling.tools.lib.nodes.migrations import cluster_migrations, common_diale
 from starling.tools.lib.nodes.replicas import missing, shortage
 from starling.tools.lib.nodes.slot_usage import Volume, key_counts, memory_bytes, total
 from starling.tools.lib.nodes.slots import ALL_SLOTS, show_ranges
+from starling.tools.lib.nodes.spread import spread_of
 from starling.tools.lib.nodes.topology import Cluster, Member
 
 _SYNC_TIMEOUT_S = 60.0
@@ -53,17 +55,23 @@ class MoveOptions(NamedTuple):
     is_dry_run: bool
 
 
-def require_sharded(cluster: Cluster) -> None:
-    """Raises AdminError for an unsharded cluster."""
-    if config(cluster.client(cluster.members[0]), "cluster-unsharded") == "yes":
+def pinned_slots(cluster: Cluster) -> frozenset[int]:
+    """Returns the slots that must not move. Raises AdminError if that is all of them."""
+    if not (spread := spread_of(cluster.client(cluster.members[0]))):
         raise AdminError(
-            "this cluster is unsharded: its one shard must keep all slots, because requests may span them. "
-            "To shard the data, use `starling backup`, and `starling restore` into a sharded cluster"
+            "this cluster spreads no database, so its one shard must keep all slots. To spread some, run "
+            f"`starling scale {show(cluster.entry)} --shards COUNT --spread DATABASES`"
         )
+    return frozenset([HOME_SLOT] * spread.has_whole)
 
 
 def plan_rebalance(
-    cluster: Cluster, weights: Mapping[str, float], by: Measure, threshold: float, duration_s: float
+    cluster: Cluster,
+    weights: Mapping[str, float],
+    by: Measure,
+    threshold: float,
+    duration_s: float,
+    pinned: frozenset[int] = frozenset(),
 ) -> list[Move]:
     """Plans the moves that give the primaries in `weights` their shares. Returns none if they would shift no
     more than `threshold` percent of an average share, unless they drain a primary.
@@ -71,8 +79,15 @@ def plan_rebalance(
     # Any running migration would change the shares that the plan starts from.
     _require_no_migration(cluster, ALL_SLOTS)
     owned = {member.id: member.slots for member in cluster.primaries if member.id in weights}
+    if homes := [cluster.find(each) for each, slots in owned.items() if slots & pinned and not weights[each]]:
+        raise AdminError(
+            f"{homes[0].title} must keep slot {HOME_SLOT} with the whole databases, so it needs a weight"
+        )
     costs = _costs(cluster, by, duration_s)
-    moves = balance(owned, weights) if by is Measure.SLOTS else balance_by_cost(owned, weights, costs)
+    if by is Measure.SLOTS:
+        moves = balance({node_id: slots - pinned for node_id, slots in owned.items()}, weights)
+    else:
+        moves = balance_by_cost(owned, weights, costs, pinned)
     if by is not Measure.SLOTS and any(costs.values()):
         _show_shares(cluster, by, costs, moves)
     drains = any(not weights[move.source_id] for move in moves)

@@ -20,7 +20,7 @@ def test_status_scale_drain_and_check(starling):
         assert len(status_of(starling, cluster)["voters"]) == replicas + 1
     starling(cluster, f"drain {FIRST} {at(cluster.primary)}", code=0)
     assert cluster.primary not in cluster.voters()
-    assert "[OK] Unsharded: 3 of 3 voters are reachable." in starling(cluster, f"check {FIRST}", code=0).out
+    assert "[OK] 3 of 3 voters are reachable." in starling(cluster, f"check {FIRST}", code=0).out
 
 
 def test_status_needs_an_operator_only_when_most_voters_are_down(starling):

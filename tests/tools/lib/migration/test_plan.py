@@ -130,3 +130,10 @@ def test_light_slots_make_room_for_a_hot_one_but_a_node_keeps_a_slot() -> None:
 
 def test_empty_slots_are_drained_too() -> None:
     assert [len(slots) for slots in after_balancing({}, (0, 1, 1))[0]] == [0, 1500, 1500]
+
+
+def test_a_pinned_slot_counts_but_stays():
+    owned, weights = {"home": frozenset(range(4)), "new": frozenset([4])}, {"home": 1.0, "new": 1.0}
+    costs = {0: 30.0, 1: 20.0, 2: 10.0, 3: 0.0, 4: 0.0}
+    assert [each.slot for each in balance_by_cost(owned, weights, costs)] == [0]
+    assert {each.slot for each in balance_by_cost(owned, weights, costs, frozenset([0]))} == {1, 2}
