@@ -23,7 +23,7 @@ from starling.cluster.core.failover.write_acks.sync_records import SyncRecords
 from starling.cluster.core.shared.member import SharedMember
 from starling.cluster.core.state import parts
 from starling.protocol.gossip import autopilot_messages as bus
-from starling.protocol.gossip.autopilot_state import NO_RECORD, Progress, Record, StepKind
+from starling.protocol.gossip.autopilot_state import NO_RECORD, Activity, Progress, Record, StepKind
 from starling.protocol.gossip.messages import Vote
 from starling.protocol.gossip.shared_messages import EditRequest, StampRequest
 from starling.protocol.gossip.voter_messages import VoterState
@@ -240,7 +240,11 @@ class Autopilot:
         if not self._management.is_managed:
             return "off"
         progress = self.progress
-        return "no-coordinator" if progress is None else progress.activity.name.lower()
+        if progress is None:
+            return "no-coordinator"
+        # Without its last voter, a small cluster may not survive a failure yet.
+        lacks_voter = progress.activity is Activity.STABLE and self._wanted_voters.is_short()
+        return "working" if lacks_voter else progress.activity.name.lower()
 
     @property
     def reason(self) -> str:

@@ -178,7 +178,8 @@ class Invariants:
 
     def _check_agreed(self, machine: Machine, record: Record) -> None:
         violated, voters = self._state.violated, machine.core.voters.ids
-        if 2 * len(self._holders[record].intersection(voters)) <= len(voters):
+        # A sole voter counts itself before its fsync, for which its messages then wait.
+        if len(voters) > 1 and 2 * len(self._holders[record].intersection(voters)) <= len(voters):
             violated(
                 "agreed-first", f"record {record.number} counts as agreed, but no majority has it on disk"
             )

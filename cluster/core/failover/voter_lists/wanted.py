@@ -78,6 +78,11 @@ class WantedVoters:
         replicas = (config.shape if config.shape.shards else self._env.settings.shape).replicas
         return [primary, *alive, *dead[: max(0, replicas - len(alive))]]
 
+    def is_short(self) -> bool:
+        """Returns whether members that should vote have yet to be listed."""
+        voters = self._voters
+        return voters.include_replicas and not voters.is_converting and len(self.ids()) > len(voters.ids)
+
     def is_home_primary(self) -> bool:
         return self._slot_map.owners[HOME_SLOT] is self._members.me
 

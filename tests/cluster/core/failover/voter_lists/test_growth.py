@@ -3,7 +3,7 @@
 import pytest
 
 from starling.protocol.resp.types import OK, ErrorReply
-from tests.cluster.node.replication.shard import KEY
+from tests.cluster.node.replication.shard import KEY, Shard
 from tests.cluster.node.replication.unsharded import running
 from tests.support.managed import wait_stable
 
@@ -106,3 +106,15 @@ def test_a_voter_of_the_other_shard_loses_its_vote_before_it_is_released():
     assert leaving not in cluster.voters()
     wait_stable(cluster)
     assert len(cluster.voters()) == 5
+
+
+@pytest.mark.parametrize("acks", ["auto", "0"])
+def test_two_shards_that_begin_to_manage_themselves_are_stable_once_members_vote(acks):
+    cluster = Shard(2, cluster_write_acks=acks)
+    assert {*cluster.primary.core.voters.ids} == {each.node_id for each in primaries(cluster)}
+    for host in cluster.hosts:
+        host.call_ok("CONFIG", "SET", "cluster-shards", "2")
+    cluster.until(lambda: cluster.primary.core.autopilot.state == "stable", 60_000)
+    assert len(cluster.primary.core.voters.ids) == 3
+    cluster.primary.crash()
+    cluster.until(lambda: cluster.replica.core.me.owned, 10_000)
