@@ -8,6 +8,7 @@ from redis.cache import CacheConfig
 from redis.sentinel import Sentinel
 
 from starling.testing import Cluster
+from starling.tools.cli import main
 from tests.apps.sentinels import HOST, NAME
 from tests.support.waiting import until
 
@@ -60,12 +61,12 @@ def test_events_and_counts_cover_all_shards(cluster):
     assert writer.info("keyspace")["db1"]["keys"] == len(KEYS)
 
 
-def test_hot_covers_all_shards_and_finds_whole_databases_at_home(cluster, starling):
+def test_hot_covers_all_shards_and_finds_whole_databases_at_home(cluster, capsys):
     connect(cluster.nodes[0]).mset(dict.fromkeys(KEYS, "x" * 1000))
     home = cluster.primary_of("any", db=0)
     for node in cluster.nodes:
-        printed = starling("hot", f"{HOST}:{node.standalone_port}", "--json", "--seconds=0.05", "--count=50")
-        report = json.loads(printed.out)
+        assert main(["hot", f"{HOST}:{node.standalone_port}", "--json", "--seconds=0.05", "--count=50"]) == 0
+        report = json.loads(capsys.readouterr().out)
         assert report["total_keys"] == 2 * len(KEYS)
         whole = {(each["slot"], each["node"]) for each in report["large_keys"] if each["database"] == 0}
         assert whole == {(0, f"{HOST}:{home.port}")}
