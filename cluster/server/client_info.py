@@ -30,7 +30,7 @@ class ClientCounts:
             self.connected += session.kind is not _REPLICA and not is_sentinel
             self.relayed += is_relayed
             self.blocked += session.waiting is not None
-            self.pubsub += session.kind is _PUBSUB
+            self.pubsub += session.kind is _PUBSUB and session.origin.stream is None
             self.watching += any_watches and len(session.watched) > 0
 
 

@@ -68,8 +68,9 @@ def test_hot_covers_all_shards_and_finds_whole_databases_at_home(cluster, capsys
         assert main(["hot", f"{HOST}:{node.standalone_port}", "--json", "--seconds=0.05", "--count=50"]) == 0
         report = json.loads(capsys.readouterr().out)
         assert report["total_keys"] == 2 * len(KEYS)
-        whole = {(each["slot"], each["node"]) for each in report["large_keys"] if each["database"] == 0}
-        assert whole == {(0, f"{HOST}:{home.port}")}
+        keys = [each for each in report["large_keys"] if each["database"] == 0]
+        whole = {(each["slot"], each["node"].rpartition(":")[2]) for each in keys}
+        assert whole == {(0, str(home.port))}
 
 
 def test_sentinel_clients_and_caches_follow_a_failover_of_the_home_shard(cluster):

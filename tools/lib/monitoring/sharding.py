@@ -44,7 +44,10 @@ _KINDS: Final = {
     limits.KEYLESS_IN_SCRIPT: ("A script's command for all keys", "Send it outside the script."),
     limits.NO_CLUSTER: ("A script with the flag no-cluster", "Keep it in one slot, and remove the flag."),
     limits.SORT_PATTERN: ("A SORT pattern for other slots", "Give the pattern the key's {hash tag}."),
-    limits.TRACKING: ("Client tracking", "Turn client-side caching off, or use a cluster client."),
+    limits.TRACKING: (
+        "Client tracking with BCAST or REDIRECT",
+        "Use RESP3 without them, or a cluster client.",
+    ),
     limits.NOTIFICATIONS: ("A subscription to keyspace notifications", _OWN_PORT),
     limits.NOTIFICATION_PATTERN: (
         "A pattern that matches keyspace notifications",
@@ -102,6 +105,8 @@ class Entry:
         are_spread = {each in spread for each in self.databases}
         match self.kind:
             case limits.SPLIT | limits.ONE_NODE:  # The tools send the latter, to a node's own port.
+                return False
+            case limits.NOTIFICATIONS | limits.NOTIFICATION_PATTERN:  # Growth needs an upgrade anyway.
                 return False
             case limits.SHARD_CHANNEL | limits.TRACKING:
                 return True
