@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from contextlib import closing
+from contextlib import ExitStack
 from functools import partial
 
 import pytest
@@ -112,12 +112,12 @@ def test_it_grows_in_place_and_is_reset_to_one_shard():
         assert (len(cluster.primaries()), str(cluster.spread)) == (3, "1")
         assert cluster.primary_of("a") is cluster.primary_of("b") is not cluster.primary_of("a", db=1)
 
-        with closing(
-            ClusterMonitor(cluster.entry().admin.address, partial(Client, access=cluster.access))
-        ) as monitor:
+        monitor = ClusterMonitor(cluster.entry().admin.address, partial(Client, access=cluster.access))
+        with ExitStack() as stack:
+            stack.callback(monitor.stop)
             until("the members", lambda: monitor.members and monitor.reference_node.spread)
             found = inspect_slot(monitor, "a")["key"]
-            assert (found["types"], found["whole"]) == ([(1, "string")], [(0, "string")])
+            assert (found.get("types"), found.get("whole")) == ([(1, "string")], [(0, "string")]), found
             assert Tables().to_json(monitor) is None
 
         cluster.primary_of("a", db=1).kill()
