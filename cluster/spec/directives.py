@@ -698,7 +698,7 @@ class Directives:
     """On `standalone-port`, in a spread database, split `MSET`, `JSON.MSET` and a `MULTI` without `WATCH` by
     slot, instead of refusing them if they span slots. They are then not atomic."""
     standalone_replica_port = Integer(0, 0, 65535, shared=False)
-    """A port on which a replica serves reads itself, as a standalone replica.
+    """A port on which a replica serves the reads of whole databases itself, as a standalone replica.
     `sentinel-port` lists replicas with it. 0 disables it."""
     standalone_replica_tls_port = Integer(0, 0, 65535, shared=False)
     """Like `standalone-replica-port`, for TLS clients."""
