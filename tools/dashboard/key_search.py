@@ -13,6 +13,7 @@ from starling.tools.lib.client.connection import Client, ServerError, checked
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.live.monitor import ClusterMonitor
 from starling.tools.lib.nodes.keyspace import databases, in_database
+from starling.tools.lib.nodes.spread import spread_of
 from starling.tools.lib.nodes.topology import Member, view
 
 
@@ -26,8 +27,8 @@ def find_key(monitor: ClusterMonitor, owner: Client, key: bytes) -> dict[str, An
     """Returns the key's `types` by database, or the `error` that leaves its existence unknown. `owner` has
     its hash slot. If there are other shards, the whole databases are listed apart, in `whole`.
     """
-    spread = monitor.reference_node.spread or ALL_SPREAD
     try:
+        spread = spread_of(owner) or ALL_SPREAD  # With one shard, `owner` has every database.
         replies = _types(owner, key, spread.__contains__)
         asks = [each for each in replies.values() if isinstance(each, ServerError) and each.code == "ASK"]
         if asks:  # The slot is migrating, so the target may have the key.

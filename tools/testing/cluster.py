@@ -12,7 +12,6 @@ from functools import partial
 from itertools import count
 from typing import TYPE_CHECKING, Any, Self
 
-from starling.protocol.gossip.autopilot_state import VOTERS_MIN
 from starling.protocol.spread import ALL_SPREAD, NONE_SPREAD
 from starling.tools.lib.client.connection import Access, ServerError, show
 from starling.tools.lib.client.refusals import Refusal
@@ -248,13 +247,8 @@ class Cluster(RunningCluster):
             for node in self.nodes:
                 open_plain_ports(node.admin, node.plain_ports, tls=options.tls)
             self.autopilot.wait_idle()
-            self._wait_for_voters()
-
-    def _wait_for_voters(self) -> None:
-        """Two shards survive a failure only once a replica votes, which takes a moment longer."""
-        shape = self.autopilot.status().shape
-        if shape.shards == 2 and shape.replicas:
-            self.autopilot.wait_until("a replica to vote", lambda status: len(status.voters) >= VOTERS_MIN)
+            if options.shards < FAILOVER_PRIMARIES_MIN:
+                self.autopilot.wait_stable()  # Only then do the replicas vote.
 
     def async_client(self, node: Node | None = None, /, **options: Any) -> AsyncRedisCluster | Any:
         """Like client(), but for redis.asyncio. The client is closed at the latest with its event loop."""
@@ -372,7 +366,6 @@ class Cluster(RunningCluster):
         for _ in range(self.autopilot.status().shape.size - len(self.nodes)):
             self.add_node()
         self.autopilot.wait_stable()
-        self._wait_for_voters()
         self.wait_ok()
 
     def remove_node(self, node: Node) -> None:

@@ -13,6 +13,7 @@ from functools import partial
 
 from starling.protocol.spread import Spread
 from starling.tools.lib.autopilot.control import Control
+from starling.tools.lib.autopilot.growth import check_spread
 from starling.tools.lib.client.connection import Client, ServerError, show
 from starling.tools.lib.client.waiting import wait_until, when_loaded
 from starling.tools.lib.console.progress import SilentProgress
@@ -165,6 +166,8 @@ class Resize:
         local, state = self._local, self._state
         control = Control(local.entry.address, local.access, timeout_s=_DATA_TIMEOUT_S, report=self._report)
         with closing(control):
+            if self._spread and state.primaries > 1:
+                check_spread(control, local.access, show(local.entry.address), self._spread, is_forced=True)
             control.scale(shards=state.primaries, replicas=state.replicas, spread=self._spread)
             self._begin()
             local.update_shape_directives()

@@ -15,7 +15,8 @@ from urllib.parse import urlencode
 import typer
 from rich.table import Table
 
-from starling.protocol.spread import Spread, parse_spread
+from starling.protocol.spread import Spread
+from starling.tools.lib.autopilot.growth import spread_option
 from starling.tools.lib.client.access import PASSWORD, USER, advised_flags, login_of
 from starling.tools.lib.client.connection import config, show
 from starling.tools.lib.client.waiting import when_loaded
@@ -159,7 +160,10 @@ def up(
         lock.enter_context(starting(folder))
         given = {**(CACHE_SETTINGS if cache else {}), **parse_options(option or [], folder)}
         layout, size = _wanted(folder, given, Size(primaries, replicas), port, tls=tls, unsharded=unsharded)
-        databases = None if spread is None else _wanted_spread(spread, size, folder)
+        if (databases := spread_option(spread)) is not None and not (read_layout(folder) and size.primaries):
+            raise AdminError(
+                "--spread is for growing: create a cluster with --unsharded, then add --primaries"
+            )
         given = _with_one_address(given, layout, folder, is_wanted=one_address)
         explicit = _with_secrets(given, folder, None if user else password, has_secret=secret)
         explicit = _with_whole_shape(explicit, layout)
@@ -245,17 +249,6 @@ def _require_majority(layout: Layout, size: Size, options: Mapping[str, str]) ->
             f"one shard needs at least {REPLICAS_MIN} replicas, or no majority survives a failure: "
             f"add --replicas {REPLICAS_MIN}"
         )
-
-
-def _wanted_spread(text: str, size: Size, folder: Path) -> Spread:
-    if read_layout(folder) is None or size.primaries is None:
-        raise AdminError(
-            "--spread is for growing: create a cluster with --unsharded, and then add --primaries"
-        )
-    try:
-        return parse_spread(text)
-    except ValueError as error:
-        raise typer.BadParameter(str(error), param_hint="--spread") from error
 
 
 def _wanted_size(kept: Layout | None, given: dict[str, str], flags: Size) -> Size:

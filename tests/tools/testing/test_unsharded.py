@@ -115,10 +115,11 @@ def test_it_grows_in_place_and_is_reset_to_one_shard():
         monitor = ClusterMonitor(cluster.entry().admin.address, partial(Client, access=cluster.access))
         with ExitStack() as stack:
             stack.callback(monitor.stop)
-            until("the members", lambda: monitor.members and monitor.reference_node.spread)
+            until("the first poll", lambda: monitor.reference_node.fields)
             found = inspect_slot(monitor, "a")["key"]
             assert (found.get("types"), found.get("whole")) == ([(1, "string")], [(0, "string")]), found
             assert Tables().to_json(monitor) is None
+        assert ("spread databases", "1") in summarize(cluster.autopilot.status(), [], {}).facts
 
         cluster.primary_of("a", db=1).kill()
         cluster.wait_failover()

@@ -32,6 +32,7 @@ def summarize(status: AutopilotStatus, rows: list[NodeRow], names: Mapping[str, 
     spares = [row.id for row in rows if row.is_spare and not row.is_drained and row.state == "ok"]
     facts = {
         "shape": _shape(status, sum(bool(row.slots) for row in rows)),
+        "spread databases": "" if status.spread in ("all", "none") else status.spread,
         "coordinator": listed(filter(None, [status.coordinator])) or "none",
         "voters": _voters(status),
         "spares": listed(spares) or "none",
