@@ -38,10 +38,13 @@ from starling.tools.sim.cores.script_args import (
     SEED_MAX,
     ScriptError,
 )
+from starling.tools.sim.growth.run import DURATION_MS as GROWTH_DURATION_MS
+from starling.tools.sim.growth.run import try_growth
 from starling.tools.sim.history.kinds import (
     ARCHIVE,
     AUTOPILOT_GROUPS,
     BY_HAND,
+    GROWTH_KINDS,
     NAMES,
     SEARCH,
     SELF_MANAGING,
@@ -352,6 +355,34 @@ def autopilot(
 
 
 @app.command()
+def growth(
+    seeds: Seeds = 100,
+    seed: Seed = 1,
+    workers: Workers = 0,
+    only: Annotated[list[str] | None, typer.Option(help=_ONLY.format(", ".join(GROWTH_KINDS)))] = None,
+    duration_ms: FaultDuration = GROWTH_DURATION_MS,
+    timeline: Timeline = False,
+    brief: Brief = False,
+    as_json: Json = False,
+) -> None:
+    """Search for lost or misplaced keys in clusters that grow and shrink.
+
+    Each seed founds one shard, spreads some databases over more shards during faults, and may go back. Every
+    point of its archive is restored. Exits with 1 if any seed fails.
+    """
+    kinds = frozenset(_kinds(only, GROWTH_KINDS, "--only") or GROWTH_KINDS)
+    work = partial(try_growth, kinds=kinds, duration_ms=duration_ms, with_timeline=timeline)
+    found, broken = _search("growth", work, range(seed, seed + seeds), workers, timeline, brief, as_json)
+    hits = sum((Counter(outcome.hits) for outcome in found), Counter[str]())
+    if as_json:
+        _exit_with_json(broken, seeds=seeds, hits=hits)
+    _show_hits("Aimed faults", hits)
+    operations = sum(outcome.operations for outcome in found)
+    say(f"{seeds} seeds, {operations} checked client operations; {len(broken)} seeds failed")
+    raise typer.Exit(1 if broken else 0)
+
+
+@app.command()
 def pairs(
     seeds: Seeds = 100,
     seed: Seed = 1,
@@ -446,10 +477,11 @@ def _show_coverage(steps: Counter[str], hits: Counter[str]) -> None:
 
 
 def _show_hits(title: str, hits: Counter[str]) -> None:
-    groups: dict[str, list[str]] = {title: [], "Search": [], "Archive": []}
+    groups: dict[str, list[str]] = {title: [], "Search": [], "Growth": [], "Archive": []}
     for name, count in sorted(hits.items()):
-        short = name.removeprefix("archive: ")
-        label = "Search" if name.startswith("queries") else title if short == name else "Archive"
+        short = name.removeprefix("archive: ").removeprefix("growth: ")
+        prefix = title if short == name else name.partition(":")[0].title()
+        label = "Search" if name.startswith("queries") else prefix
         groups[label].append(f"{short} {count}")
     say(*(f"{label}: {', '.join(counts)}" for label, counts in groups.items() if counts))
 

@@ -12,6 +12,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from starling.protocol.slot_records import DatabaseKey
+from starling.protocol.spread import Spread
 from starling.tools.lib.client.connection import Arg
 
 COUNT = 6
@@ -26,6 +27,8 @@ class Layout:
     """`databases` has one for each type of key. If it is empty, keys keep their names, in database 0."""
 
     databases: tuple[int, ...] = ()
+    spreads: tuple[Spread, ...] = ()
+    """The sets of spread databases that the cluster has in turn, if it grows or shrinks."""
 
     @classmethod
     def draw(cls, rng: random.Random) -> Layout:
@@ -49,6 +52,8 @@ class Layout:
         return [["SELECT", database], *translated] if self.databases else translated
 
     def round_trip(self, key: str) -> tuple[tuple[Arg, ...], ...]:
-        """Returns commands that move a key to another database and back."""
+        """Returns commands that move a key to another database and back, if both are always of one kind."""
         home = self.locate(key)[0]
+        if any((home in each) != (SCRATCH in each) for each in self.spreads):
+            return ()
         return ("MOVE", key, SCRATCH), ("SELECT", SCRATCH), ("MOVE", key, home), ("SELECT", home)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 import random
+import sys
 from collections import Counter
 from collections.abc import Callable, Collection, Sequence
 from functools import partial
@@ -34,10 +35,12 @@ class Faults:
     """Injects faults, and skips those that the cluster could not survive (survival.py).
 
     `targets` has the IP addresses of the nodes in the latest slot migration, which are hit more often.
+    `longest_ms` limits the duration of the random faults.
     """
 
     def __init__(self, state: RunState) -> None:
         self.targets: Sequence[str] = ()
+        self.longest_ms = sys.maxsize
         self.supervisor = supervisor = Supervisor(state)
         self.network = network = NetworkFaults(state)
         self._overlap = Overlap(state, supervisor, network)
@@ -137,7 +140,7 @@ class Faults:
         kind = state.draw(self._random, {kind: weight for kind, (weight, *_) in table.items()})
         if kind and machine.is_up and may_disturb(state):
             _, durations_ms, fault = table[kind]
-            fault(machine, self._random.choice(durations_ms))
+            fault(machine, min(self._random.choice(durations_ms), self.longest_ms))
         return len(state.log) > logged
 
     # Migrations and failovers

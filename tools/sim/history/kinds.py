@@ -137,6 +137,11 @@ _RESHARDING = (
     "databases",
 )  # fmt: skip
 """Slot moves and the basic faults, which are the default of `sim history --archive`."""
+GROWTH_KINDS = (
+    "scripts", "transactions", "failover", "crash", "quick-restart", "power-cut", "blackout", "sigterm",
+    "wipe", "partition", "partition-admin", "pause", "stalled-move", "transitions", "uneven-disks",
+)  # fmt: skip
+"""Those of `sim growth`."""
 GROUPS = {
     "all": (*OPERATIONS, *FAULTS),
     "operations": tuple(OPERATIONS),

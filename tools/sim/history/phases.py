@@ -64,7 +64,9 @@ def new_state[State: RunState](
     if acks != 0 and "overlap" in kinds:
         settings |= SHORT_VALIDITY
     if is_drawn(seed, kinds, "databases", _DATABASES_SHARE):
-        setup.layout, settings["cluster_databases"] = databases.Layout.draw(rng), str(databases.COUNT)
+        setup.layout = databases.Layout.draw(rng)
+    if setup.layout.databases:
+        settings["cluster_databases"] = str(databases.COUNT)
     log = [f"{setup}, {settings}, any_crash={any_crash}"]
     fleet = Fleet(seed, real_defaults=acks is None, **settings)
     return state_type(fleet, kinds, list(slots), setup, any_crash, outage=outage, log=log)
@@ -180,6 +182,8 @@ class Run[State: RunState, Result: Outcome](Preset[State, Result]):
                 self._unreachable = [key]
                 for step in (client.read, client.write):
                     retry(step, key, POLL_MS, process)
+            for key in state.setup.equal_counters:
+                retry(client.read, key, POLL_MS, process)
             self._unreachable = []
 
         def problem() -> str:

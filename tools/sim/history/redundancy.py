@@ -10,6 +10,7 @@ from itertools import product
 
 from starling.cluster.store.digest import dataset_digest
 from starling.protocol.gossip import slotset
+from starling.protocol.spread import HOME_SLOT
 from starling.tools.sim.history.machines import Machine
 from starling.tools.sim.history.state import RunState
 
@@ -100,7 +101,8 @@ def misplaced_key(state: RunState) -> str:
     for host in state.primaries():
         core = host.core
         for database, slot in product(host.node.server.databases, state.slots):
-            is_owned = slotset.contains(core.me.owned, slot) or slot in core.importing
+            owned_by = slot if database.index in core.management.spread else HOME_SLOT
+            is_owned = slotset.contains(core.me.owned, owned_by) or owned_by in core.importing
             if not (is_owned and database.index in state.setup.layout.databases):
                 for key in database.slot_keys(slot, database.slot_count(slot)):
                     if b"}key:" in key:

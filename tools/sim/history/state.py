@@ -47,6 +47,8 @@ class Setup:
     maxmemory: int = 0
     one_address: bool = False
     layout: Layout = field(default_factory=Layout)
+    equal_counters: tuple[str, ...] = ()
+    """Test keys of different slots in a whole database, which are only incremented together."""
 
 
 @dataclass

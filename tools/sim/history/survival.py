@@ -73,7 +73,7 @@ def may_lose(state: RunState, machines: Collection[Machine]) -> bool:
     if not all(is_replaceable(state, each) and _has_successor(state, each, machines) for each in needed):
         return False
     views = {each.core.voters.ids for each in clustered}
-    if state.setup.shape.is_unsharded:
+    if state.setup.shape.members_vote:
         voters = sum(each in needed or any(each.node_id in view for view in views) for each in machines)
     else:
         # A primary without slots may be just about to get its first.
@@ -130,7 +130,7 @@ def _is_calm(state: RunState) -> bool:
     return len(views) <= 1 and all(
         each is not None
         and is_reliable(state, each)
-        and (state.setup.shape.is_unsharded or not each.core.me.is_replica)
+        and (each.core.voters.include_replicas or not each.core.me.is_replica)
         and not (
             each.core.voters.failing_ids
             or each.core.local_copy.is_comparing_data

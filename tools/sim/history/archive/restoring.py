@@ -13,7 +13,6 @@ from starling.cluster.node.persistence.start.aof_replay import AofReplay
 from starling.cluster.server.migration.slot_keys import used_databases
 from starling.cluster.store.json.document import Document
 from starling.protocol.aof import AofReader
-from starling.protocol.keyslot import key_slot
 from starling.protocol.position import Position
 from starling.protocol.resp.primitives import encode_command
 from starling.protocol.slot_records import DatabaseKey
@@ -76,7 +75,7 @@ class Restorer:
         for share in shares:
             skipped, slots = left_to_sources(share, held.__getitem__), share.slots
             for key, value in held[share.shard.stream].items():
-                if key not in skipped and key_slot(key[1]) in slots:
+                if key not in skipped and share.spread.slot(*key) in slots:
                     restored.doubled += [key] * (key in restored.values)
                     restored.values[key] = value
         return restored

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 
-from starling.protocol.keyslot import key_slot
 from starling.tools.lib.archiver.clock import SETTLE_MS, TOLERANCE_MS
 from starling.tools.lib.archives import names
 from starling.tools.lib.archives.catalog import Catalog
@@ -45,6 +44,7 @@ class Archiving:
         self._restored: dict[tuple[int, int, int], list[Restored]] = {}
         self._idle = [f"{tag_of(slot)}register:idle{at}" for slot in state.slots for at in range(_IDLE_KEYS)]
         self._keys = [*self._idle, *(key for slot in state.slots for key in keys_of(slot))]
+        self._keys += state.setup.equal_counters
 
     @contextmanager
     def running(self) -> Iterator[None]:
@@ -154,6 +154,10 @@ class Archiving:
             state.hits["archive: points restored"] += 1
             state.hits["archive: points with a stale shard"] += any(each.shard.is_stale for each in shares)
             state.hits["archive: points with a moving slot"] += any(each.arriving for each in shares)
+            if state.setup.layout.spreads:
+                state.hits["archive: points with only whole databases"] += not shares[0].spread
+                has_both = len(shares) > 1 and shares[0].spread.has_whole
+                state.hits["archive: points with shards and whole databases"] += has_both
             error_ms = point.time_ms - taken.time_us // 1000
             tolerance_ms = TOLERANCE_MS if state.hits["archive: clock step"] else 1
             if abs(error_ms) > tolerance_ms and not taken.may_be_misdated:
@@ -176,8 +180,10 @@ class Archiving:
         locate = self._state.setup.layout.locate
         if misplaced := [each for each in restored.values.keys() - map(locate, self._keys) if each[0]]:
             return f"no client has written {min(misplaced)}"
+        if len({restored.values.get(locate(key)) for key in self._state.setup.equal_counters}) > 1:
+            return "it has part of a transaction"
         for key in self._keys:
-            slot, value = key_slot(key.encode()), restored.values.get(locate(key))
+            slot, value = restored.shares[0].spread.slot(*locate(key)), restored.values.get(locate(key))
             owner = next(each.shard for each in restored.shares if slot in each.owned)
             targets = (each.shard for each in restored.shares if slot in each.arriving)
             start_us = first_us or min(map(asked_us, (owner, *targets)))
