@@ -116,5 +116,6 @@ def test_two_shards_that_begin_to_manage_themselves_are_stable_once_members_vote
         host.call_ok("CONFIG", "SET", "cluster-shards", "2")
     cluster.until(lambda: cluster.primary.core.autopilot.state == "stable", 60_000)
     assert len(cluster.primary.core.voters.ids) == 3
+    wait_stable(cluster)
     cluster.primary.crash()
     cluster.until(lambda: cluster.replica.core.me.owned, 10_000)
