@@ -51,7 +51,6 @@ permission, because the client never sees the reply.
 """
 FROM_ENTRY_NODE: Final = (CONTROL, FIND_SCRIPTS, OFFER, SUBSCRIPTIONS)
 
-SEES_ONE_SHARD: Final = frozenset(("keys", "scan", "randomkey", "dbsize", "flushdb", "flushall"))
 SCRIPT_LEFT_SLOT: Final = (
     b"ERR On standalone-port of a sharded cluster, a script can only use the slot of its declared keys. "
     b"Pass its keys as KEYS, and give them the same {hash tag}"

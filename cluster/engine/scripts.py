@@ -18,7 +18,7 @@ from starling.cluster.engine.checks import Request
 from starling.cluster.engine.command_table import CommandEntry, CommandTable, merge_slots
 from starling.cluster.engine.executor import Executor
 from starling.cluster.engine.propagate import ALL, Propagation
-from starling.cluster.engine.routed import SCRIPT_LEFT_SLOT, SEES_ONE_SHARD, listed_slot
+from starling.cluster.engine.routed import SCRIPT_LEFT_SLOT, listed_slot
 from starling.cluster.engine.script_view import ScriptView, write_error
 from starling.cluster.scripting.bridge import Bridge
 from starling.cluster.scripting.runtime import Script
@@ -31,7 +31,7 @@ from starling.cluster.server.server import Server
 from starling.cluster.session.session import NO_KEYS, SCRIPT_ADDRESS, SEVERAL_SLOTS, Kind, Session
 from starling.cluster.spec.client_origin import PLAIN_ORIGIN
 from starling.cluster.spec.errors import ABORTED, CommandError
-from starling.cluster.spec.shard_limits import KEYLESS_IN_SCRIPT, NO_CLUSTER, UNDECLARED_KEY
+from starling.cluster.spec.shard_limits import KEYLESS_IN_SCRIPT, NO_CLUSTER, SEES_ONE_SHARD, UNDECLARED_KEY
 from starling.cluster.spec.uncertain import Uncertain, invites_resend
 from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.types import LATER, ErrorReply, Reply

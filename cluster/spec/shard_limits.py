@@ -41,3 +41,4 @@ LOGGED: Final = frozenset((*ALWAYS_REFUSED, "client|tracking")) - REPLICATION
 """The built-in commands that SHARDLOG examines even in one slot. Replicas do not use the one address."""
 IN_TRANSACTIONS: Final = frozenset(("ping", "echo", "time", "select", "unwatch", "publish", "info", "role"))
 """The commands without keys that any primary can run."""
+SEES_ONE_SHARD: Final = frozenset(("keys", "scan", "randomkey", "dbsize", "flushdb", "flushall"))

@@ -110,11 +110,19 @@ class Entry:
                 return False
             case limits.SHARD_CHANNEL | limits.TRACKING:
                 return True
+            case limits.KEYLESS_IN_MULTI | limits.KEYLESS_IN_SCRIPT if not _fits_one_shard(self.command):
+                return True
             case limits.SWAPDB:
                 return are_spread != {False}
             case limits.TWO_DATABASES:
                 return spread.has_whole and len(are_spread) != 1
         return self.database in spread
+
+
+def _fits_one_shard(command: str) -> bool:
+    """Returns whether a command without keys needs only the shard of a whole database."""
+    name = command.lower()
+    return name.startswith("ft.") or name in {*limits.SEES_ONE_SHARD, "swapdb"} - {"flushall"}
 
 
 @dataclass

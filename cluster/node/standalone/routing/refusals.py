@@ -5,7 +5,6 @@ from __future__ import annotations
 from typing import Final
 
 from starling.cluster.engine.command_table import CommandEntry, is_custom
-from starling.cluster.engine.routed import SEES_ONE_SHARD
 from starling.cluster.engine.shard_rules import command_kind, slots_kind
 from starling.cluster.node.standalone.routing.splitting import is_splittable
 from starling.cluster.server.server import Server
@@ -42,7 +41,7 @@ def _runs_at_home(entry: CommandEntry, kind: str, server: Server) -> bool:
     """Returns whether a command without keys needs no other shard, if the selected database is whole."""
     if kind == limits.CUSTOM or entry.is_search:
         return not (entry.is_search and server.is_spread(0))
-    is_about_keys = entry.name in (*SEES_ONE_SHARD, "swapdb") and not (
+    is_about_keys = entry.name in (*limits.SEES_ONE_SHARD, "swapdb") and not (
         entry.name == "flushall" and server.is_sharded
     )
     return kind == limits.KEYLESS_IN_MULTI and (is_about_keys or is_custom(entry.spec))

@@ -4,6 +4,7 @@ import pytest
 
 from starling.protocol.gossip.autopilot_state import Shape
 from starling.protocol.spread import HOME_SLOT
+from starling.tools.sim.nodes.world import SimDisk
 from tests.cluster.node.autopilot.stability import stable
 from tests.tools.admin.autopilot.addresses import FIRST
 from tests.tools.admin.autopilot.problems import status_of
@@ -37,6 +38,28 @@ def test_scale_shows_the_requests_that_keep_a_database_whole(starling):
     starling(cluster, f"scale {FIRST} --shards 3 --spread 1,2,3", code=0)
     starling(cluster, f"scale {FIRST} --spread 0 --force", code=0)
     assert status_of(starling, cluster)["spread"] == "0"
+
+
+def test_a_transaction_for_all_shards_counts_in_a_database_that_stays_whole(starling):
+    cluster = stable()
+    send(cluster, cluster.primary, "MULTI", "DBSIZE", "EXEC")
+    starling(cluster, f"check-sharding {FIRST} --spread 1", code=0)
+    send(cluster, cluster.primary, "MULTI", "SCRIPT FLUSH", "EXEC")
+    assert "SCRIPT FLUSH" in starling(cluster, f"scale {FIRST} --shards 2 --spread 1", code=1).out
+
+
+def test_restarts_and_new_disks_with_the_first_files_do_not_shrink_a_grown_cluster(starling):
+    cluster = stable(6, appendonly="yes")
+    starling(cluster, f"scale {FIRST} --shards 2 --spread 1 --wait --timeout 120", code=0)
+    for host in cluster.hosts:
+        host.crash()
+    next(host for host in cluster.hosts[::-1] if host.node.core.me.is_replica).disk = SimDisk()
+    for host in cluster.hosts:
+        host.start()
+    starling(cluster, f"status {FIRST} --wait --timeout 120", code=0)
+    status = status_of(starling, cluster)
+    assert (status["shards"], status["spread"], status["warnings"]) == (2, "1", [])
+    assert shape_of(cluster) == Shape(2, 2)
 
 
 def test_scale_does_not_spread_a_database_without_asking_every_member(starling):
