@@ -93,9 +93,10 @@ class Administrator:
         has_machines_first = self._random.random() < 0.5
         if has_machines_first:
             self._add_machines_for(shape)
-        # The clients use database 0. The others stay whole, so the home shard never retires.
+        # The databases that no client uses stay whole, so the home shard never retires.
+        used = Spread(tuple(sorted({0, *state.setup.layout.databases})))
         is_growing = shape.shards > 1 and state.setup.shape.is_unsharded
-        control.scale(shape.shards, shape.replicas, shape.nodes, Spread((0,)) if is_growing else None)
+        control.scale(shape.shards, shape.replicas, shape.nodes, used if is_growing else None)
         self.wanted = shape
         state.note("ADMIN", "the shape is agreed")
         if self._random.random() < 0.8:
