@@ -51,6 +51,26 @@ Timeout = Annotated[
 AsJson = Annotated[
     bool, typer.Option("--json", help="Print the status as one JSON object, and progress to stderr.")
 ]
+Replicas = Annotated[
+    int | None,
+    typer.Option(help="Number of replicas per shard. Without it, a return to one shard raises 1 to 2."),
+]
+Databases = Annotated[
+    str | None,
+    typer.Option(
+        metavar="DATABASES",
+        help="The databases to divide among the shards: `all`, or numbers such as `1,2`. The others stay "
+        "whole on one shard. Required to grow from one shard, and fixed while there are several.",
+    ),
+]
+Force = Annotated[
+    bool,
+    typer.Option(
+        "--force",
+        help="Spread the databases even if shards would refuse requests of the last 24 hours, or if a "
+        "node's list of them cannot be read.",
+    ),
+]
 
 
 @contextmanager
@@ -196,26 +216,9 @@ def scale(
         int | None,
         typer.Option(help="Number of shards. With 1, all databases become whole."),
     ] = None,
-    replicas: Annotated[
-        int | None,
-        typer.Option(help="Number of replicas per shard. Without it, a return to one shard raises 1 to 2."),
-    ] = None,
-    spread: Annotated[
-        str | None,
-        typer.Option(
-            metavar="DATABASES",
-            help="The databases to divide among the shards: `all`, or numbers such as `1,2`. The others stay "
-            "whole on one shard. Required to grow from one shard, and fixed while there are several.",
-        ),
-    ] = None,
-    force: Annotated[
-        bool,
-        typer.Option(
-            "--force",
-            help="Spread the databases even if shards would refuse requests of the last 24 hours, or if a "
-            "node's list of them cannot be read.",
-        ),
-    ] = False,
+    replicas: Replicas = None,
+    spread: Databases = None,
+    force: Force = False,
     nodes: Annotated[
         int | None,
         typer.Option(help="Drain the nodes whose cluster-ordinal is this or higher. 0 drains none."),
