@@ -69,7 +69,11 @@ class Fitness:
             return BUILDS_INDEXES
         if (status := node.fields.get("cluster_successor_status", "unknown")) != "ok":
             return f"reports cluster_successor_status:{status}"
-        return "does not vote yet" if self.members_vote and replica.id not in self.voter_ids else ""
+        return "does not vote yet" if self.awaits_vote(replica) else ""
+
+    def awaits_vote(self, member: MemberStatus) -> bool:
+        """All members of a single shard get a vote. With two shards, one member never does."""
+        return self.members_vote and len(self._report.owners) == 1 and member.id not in self.voter_ids
 
     def likely_successors(self, primary: MemberStatus) -> list[MemberStatus]:
         """Returns the replicas that a hand-over would ask first, however far behind they are."""

@@ -131,9 +131,14 @@ class _Outages:
     def _too_few_voters(self, absent: Sequence[str]) -> Finding:
         status = self._status
         dead = [status.member(each) or MemberStatus(each) for each in absent]
+        # A primary that is one of two voters serves without the other.
+        is_served = len(status.voters) == 2 and any(self._report.of(each).is_ok for each in self._owners)
+        effect = (
+            "the primary stops serving if it restarts or stalls" if is_served else "no clients are served"
+        )
         text = (
             f"{are_down(dead)}. With {len(status.voters) - len(dead)} of {len(status.voters)} voters there "
-            "is no majority, so no clients are served"
+            f"is no majority, so {effect}"
         )
         remedies = self._start(dead)
         if alive := [
@@ -144,6 +149,9 @@ class _Outages:
             remedies.append(
                 self._takeover(best, action, "the writes that only they have, even acknowledged ones")
             )
+            for primary in self._owners:
+                if primary.id in self._down and not self._report.live_replicas(primary):
+                    remedies += self._for_lost_shard(primary)
         else:
             # Empty nodes would join through a spare, and wait for the same voters.
             action = (

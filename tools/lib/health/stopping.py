@@ -447,6 +447,8 @@ class _Stop:
         voters = fitness.voter_ids
         left = voters if self._votes_for_successor() else voters - {member.id}
         cost = "The whole cluster would be down until it is back"
+        if not member.slots:  # A primary that is one of two voters serves without the other.
+            cost = "Until it is back, a restart or stall of the primary would take the cluster down"
         shape = self._status.shape
         wanted = shape.size if fitness.members_vote else max(shape.shards, len(self._report.owners))
         if len(left) < fitness.quorum and wanted <= 2 and (fitness.members_vote or member.slots):
@@ -466,8 +468,7 @@ class _Stop:
             views.append(min(map(missing, successors), key=len))
         reasons = max(views, key=len, default=[])
         if (count := len(left) - len(reasons)) < fitness.quorum:
-            new = (each for each in self._shard if fitness.members_vote and each.id not in voters)
-            reasons += [f"{each.name} does not vote yet" for each in new]
+            reasons += [f"{each.name} does not vote yet" for each in self._shard if fitness.awaits_vote(each)]
             text = (
                 f"Without {member.name}, {count} of {len(voters)} voters would be left, which is no majority"
             )

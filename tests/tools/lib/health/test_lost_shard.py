@@ -4,7 +4,8 @@ import pytest
 
 from tests.cluster.node.replication.shard import TIMEOUT_MS, Shard
 from tests.cluster.node.replication.unsharded import Unsharded
-from tests.cluster.node.simulated import crash_all
+from tests.cluster.node.simulated import Cluster, crash_all
+from tests.support.managed import wait_stable
 from tests.tools.lib.health.console import Console
 
 pytestmark = pytest.mark.slow
@@ -37,6 +38,20 @@ def test_the_restore_comes_first_once_the_hosts_have_returned_empty(starling, jo
     assert found["no-successor"]["remedies"][0]["command"].endswith(f"{source} --lost-shards")
     for wrong in (RESTART, "Start the node again", "Resume", "takeover", "archive run", "retired"):
         assert wrong not in actions(*found.values())
+
+
+def test_the_loss_of_one_of_two_shards_names_the_restore(starling):
+    shape = {
+        "cluster_shards": "2",
+        "cluster_replicas": "0",
+        "cluster_seeds": "10.0.0.1:7000 10.0.0.2:7000",
+        "cluster_settle_ms": "500",
+    }
+    wait_stable(cluster := Cluster(1, 2, cluster_node_timeout=str(TIMEOUT_MS), **shape))
+    outage = findings(starling, cluster, cluster.hosts[1:], lag="90000")["no-majority"]
+    assert any(
+        each["command"].endswith("ARCHIVE --lost-shards") for each in outage["remedies"] if each["command"]
+    )
 
 
 def test_only_the_nodes_that_are_still_down_are_to_be_started(starling):

@@ -265,6 +265,23 @@ def test_neither_of_two_unsharded_voters_can_stop(operate):
     operator.stop_for_good(cluster.primary)
 
 
+def test_any_member_of_two_shards_can_stop_but_no_second_voter(operate):
+    cluster, operator = operate(managed(4, cluster_shards="2", cluster_write_acks="0"))
+    for host in cluster.hosts:
+        assert operator.ask(host, WAIT) == {}
+    voters = [each for each in cluster.hosts if each.node.core.me.node_id in each.node.core.voters.ids]
+    home, other = (
+        next(
+            each
+            for each in voters
+            if bool(each.node.core.me.owned & 1) is is_home and each.node.core.me.owned
+        )
+        for is_home in (True, False)
+    )
+    operator.stop_for_good(home)
+    operator.not_now(other, "stop-no-majority", "1 of 3 voters would be left")
+
+
 def test_a_stop_without_a_hand_over_costs_an_election_or_the_last_writes(operate):
     shard, operator = operate(Shard(replicas=2))
     operator.stop_for_good(shard.primary, "stop-waits-for-election")
