@@ -141,15 +141,22 @@ def _joined(core: Core) -> Core:
 
 def _change(ctx: Context, change: Change) -> Reply:
     """Sends a change to the coordinator, and blocks the client until the answer."""
-    _joined(core_of(ctx))
+    core, host = _joined(core_of(ctx)), ctx.server.host
     if ctx.server.runner.is_nested():
         raise CommandError(NESTED)
 
     def submit(done: Callable[[Reply], None]) -> None:
-        def answered(error: str, _revision: int) -> None:
+        def reply(error: str) -> None:
             done(ErrorReply(error.encode(errors="replace")) if error else OK)
 
-        ctx.server.host.change_cluster_config(change, answered)
+        def answered(error: str, _revision: int) -> None:
+            if error or len(core.voters.ids) > 1:
+                reply(error)
+            else:
+                # A single voter agrees before its own fsync. Only its bus messages wait for that.
+                host.when_config_saved(lambda failure: reply(failure and f"ERR {failure}"))
+
+        host.change_cluster_config(change, answered)
 
     with refusal_as_error():
         return await_agreement(ctx, submit)

@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+from random import Random
+
 import pytest
 
 from starling.cluster.core.admin_commands import CommandRefused
 from starling.cluster.node.monitoring.readiness import why_not_ready
 from starling.protocol.gossip.autopilot_state import Change, ChangeKind, Shape, StepKind
+from starling.tools.sim.history.machines import MAIN, Fleet, Machine
+from starling.tools.sim.history.state import self_managing
 from starling.tools.sim.nodes.cluster import PORT
 from starling.tools.sim.nodes.world import SimDisk
 from tests.cluster.node.autopilot.managed import Managed
@@ -221,3 +225,16 @@ def test_a_restarted_primary_stops_waiting_for_a_replica_whose_disk_is_lost(host
     assert primary.node.core.local_copy.is_comparing_data == (not hostname)
     cluster.until(lambda: cluster.layout() == [1] * 3 and cluster.is_stable(), 30_000)
     cluster.assert_keys_kept()
+
+
+def test_a_single_voter_answers_a_change_only_once_it_is_on_disk():
+    fleet = Fleet(1, real_defaults=True)
+    node = Machine(fleet, MAIN, 0, self_managing([f"n0.{MAIN}"], Shape(1, 0)))
+    fleet.until(lambda: node.core.autopilot.state == "stable", 10_000)
+    fleet.simulation.run_for(1000)
+    node.disk.sync_us = 10_000
+    node.call_ok("CLUSTER", "SHAPE", "SET", "SHARDS", "2", "SPREAD", "1")
+    node.crash()
+    node.disk.cut_power(Random(1))
+    node.start()
+    assert node.core.management.saved.record.config.shape.shards == 2
