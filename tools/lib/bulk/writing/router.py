@@ -102,8 +102,9 @@ class Router(Sender):
         """Sends each owner an invalid SET, which gets as far as its syntax error only where a write would."""
         for slot in {self._owners[slot]: slot for slot in slot_keys}.values():
             database, key = slot_keys[slot]
+            probe: list[Request] = [(b"SET", key, b"", b"-")]
             with ignoring(Refusal.INVALID_WRITE):
-                self.run(database, slot, [(b"SET", key, b"", b"-")])
+                checked(self._finish(database, [slot], probe, self._send(database, [slot], probe, [0], {})))
 
     def _send(
         self,
