@@ -79,6 +79,20 @@ def _draw_spread(rng: random.Random, layout: databases.Layout, whole: int) -> Sp
     return Spread(tuple(sorted([*chosen, *[databases.SCRATCH] * rng.choice((0, 1))])))
 
 
+class _Invariants(Invariants):
+    """A single voter agrees on a record before its fsync, and reports it only afterwards. A crash between the
+    two withdraws the record.
+    """
+
+    def _started(self, machine: Machine) -> None:
+        super()._started(machine)
+        saved = machine.core.management.saved.record
+        if machine.core.voters.ids == (machine.node_id,) and saved.number < self.latest.number:
+            self.latest = saved
+            self._agreed = {number: each for number, each in self._agreed.items() if number <= saved.number}
+            self.steps[:] = [each for each in self.steps if each.number <= saved.number]
+
+
 class _Run(Run[ManagedState, Outcome]):
     def __init__(self, state: ManagedState, duration_ms: int, targets: list[Target]) -> None:
         super().__init__(state, min(duration_ms, _SHORTEST_MS))
@@ -86,7 +100,7 @@ class _Run(Run[ManagedState, Outcome]):
         self._longest_ms, self._last = duration_ms, targets[-1]
         self._faults.longest_ms = _FAULT_MS_MAX
         self._step_aiming = ManagedAiming(state, self._faults, strikes_founding=False)
-        self._convergence = Convergence(state, Invariants(state, self._reached))
+        self._convergence = Convergence(state, _Invariants(state, self._reached))
         self._scaling = Scaling(state, self._faults, targets)
         self._plain_clients: list[SimProcess] = []
 
