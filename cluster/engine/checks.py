@@ -23,6 +23,7 @@ from starling.cluster.session.session import NO_KEYS, SCRIPT_ADDRESS, SEVERAL_SL
 from starling.cluster.spec.errors import LOADING, CommandError
 from starling.protocol.data_state import DAMAGED, DISCARDED, DataState
 from starling.protocol.gossip import slotset
+from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.large_bulks import has_large, is_huge
 from starling.protocol.resp.primitives import command_bytes
 from starling.protocol.resp.types import LATER, ErrorReply, Reply
@@ -42,6 +43,8 @@ IMPORTING: Final = ErrorReply(b"READONLY You can't write until `starling import`
 NO_USABLE_DATA: Final = ErrorReply(
     b"MASTERDOWN This replica has no usable data until its full sync is complete."
 )
+
+_MOVED_HOME: Final = f"MOVED {HOME_SLOT} "
 
 _LISTS_KEYS: Final = frozenset(("keys", "scan", "randomkey"))
 
@@ -232,7 +235,7 @@ def check_slot(server: Server, request: Request) -> Reply:
         origin=session.origin,
     )
     if error is not None:
-        return _routing_error(request, error)
+        return _routing_error(request, for_key(session, error, keys[0]) if keys else error)
     if core.slot_map.own_migrations and slotset.contains(core.slot_map.held_slots, slot):
         # A script cannot wait halfway. It gets here only with a key that it has not declared.
         return HAND_OVER_STUCK if session.address == SCRIPT_ADDRESS else _await_hand_over(server)
@@ -267,6 +270,13 @@ def _needs_home(server: Server, request: Request) -> bool:
 
 def _spans_slots(request: Request) -> bool:
     return request.entry.spans_slots or bool([1 for entry, _ in request.queued if entry.spans_slots])
+
+
+def for_key(session: Session, error: str, key: bytes) -> str:
+    """Puts the key's own slot into a redirect to the home shard. Cluster clients route by that one."""
+    if session.origin.stream is None and error.startswith(_MOVED_HOME):
+        return f"MOVED {key_slot(key)} {error.removeprefix(_MOVED_HOME)}"
+    return error
 
 
 def _routing_error(request: Request, error: str) -> Reply:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from starling.cluster.engine.checks import PASS, UNBLOCKING_CHECKS, Request, redirect_error
+from starling.cluster.engine.checks import PASS, UNBLOCKING_CHECKS, Request, for_key, redirect_error
 from starling.cluster.engine.command_table import CommandTable
 from starling.cluster.engine.fast_path import FastPath
 from starling.cluster.engine.routed import mark_rejection
@@ -195,7 +195,7 @@ class Unblocker:
             migrate=False,
             origin=waiter.session.origin,
         )
-        return None if error is None else ErrorReply(error.encode())
+        return None if error is None else ErrorReply(for_key(waiter.session, error, waiter.keys[0]).encode())
 
     def _writes(self, waiter: Waiter) -> bool:
         spec = self._server.runner.lookup(waiter.argv)

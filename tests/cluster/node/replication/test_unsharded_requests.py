@@ -162,7 +162,7 @@ def test_slots_cannot_be_moved(cluster, call):
         f"MIGRATESLOTS SLOTSRANGE 1 2 NODE {other}",
     ):
         for host in (cluster.primary, cluster.replica):
-            assert b"unsharded cluster" in host.call("CLUSTER", *request.split())
+            assert b"no database is spread" in host.call("CLUSTER", *request.split())
     assert call("CLUSTER", "MIGRATION", "STATUS", "ALL") == []
 
 
