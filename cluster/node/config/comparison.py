@@ -88,11 +88,13 @@ class Comparison:
         are compared with the agreed `shape`, and not with the node's own live values.
         """
         options = self.now.options
-        is_shaped = shape.shards and (options.cluster_shards or options.cluster_unsharded)
+        is_shaped = shape.shards and options.wanted_shards()
         sizes = {"cluster-shards": shape.shards, "cluster-replicas": shape.replicas} if is_shaped else {}
         for name, option in DIRECTIVES.items():
             if name in sizes:
-                if self._source(name) == "file" and options.value(option) != sizes[name]:
+                # A cluster that has grown keeps the files with which it was founded.
+                has_grown = name == "cluster-shards" and options.cluster_shards == 1
+                if self._source(name) == "file" and not has_grown and options.value(option) != sizes[name]:
                     yield self._directive(name, b"%d" % sizes[name])
             elif not (is_same(name, options, self.live) or self._is_expected(name)):
                 yield self._directive(name, _shown(self.live, name))
