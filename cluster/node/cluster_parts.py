@@ -99,8 +99,9 @@ class ClusterParts:
             world, log, server, core, engine, node.write_acks, node.clients, files, node.background, node
         )
         self.autopilot = AutopilotHost(
-            world, server, core, engine, files, self.migrations, node.background, node.shutdown_manager
-        )
+            world, server, core, engine, files, self.migrations, node.background, node.shutdown_manager,
+            lambda: bool(self.standalone.departures.staying),
+        )  # fmt: skip
         self.core_host = host = NodeCoreHost(node, core, self)
         self.bus = Bus(
             world,

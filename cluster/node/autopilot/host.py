@@ -41,6 +41,7 @@ class AutopilotHost:
         migrations: Migrations,
         background: Background,
         shutdown: Shutdown,
+        has_old_clients: Callable[[], bool],
     ) -> None:
         self._world = world
         self._server = server
@@ -50,6 +51,8 @@ class AutopilotHost:
         self._aof_rewriter = persistence.aof_rewriter
         self._migrations = migrations
         self._shutdown = shutdown
+        self._has_old_clients = has_old_clients
+        """Whether clients from before a growth are still connected, which would not survive a move."""
         self._meter = UsageMeter(world, server, core, persistence.rdb, migrations, background)
         self._mover = Mover(world, server, core, migrations, background, self._meter)
         self._status: tuple[object, ...] = (NodeStatus().usage, set(), False, False)
@@ -97,7 +100,8 @@ class AutopilotHost:
         for replica in self._server.primary_side.replicas:
             if replica.is_online and replica.node_id and replica.lag_s(now_ms) <= SYNCED_LAG_S:
                 synced.add(replica.node_id)
-        is_migrating, is_stopping = self._migrations.is_migrating, self._shutdown.is_waiting
+        is_migrating = self._migrations.is_migrating or self._has_old_clients()
+        is_stopping = self._shutdown.is_waiting
         if (status := (usage, synced, is_migrating, is_stopping)) != self._status:
             self._status, ids = status, tuple(sorted(synced))
             core.execute(now_ms, NodeStatus(usage, ids, is_migrating=is_migrating, is_stopping=is_stopping))

@@ -9,15 +9,14 @@ each batch, just before it sends, because the batch's own fsync may be the stall
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from itertools import islice
 from typing import Final
 
 from starling.cluster.core.core import Core
 from starling.cluster.node.clients.connections import ClientConnection
-from starling.cluster.node.clients.drain import LINGER_MS, drain
 from starling.cluster.node.clients.registry import Clients
 from starling.cluster.node.standalone.client import StandaloneClient
+from starling.cluster.node.standalone.departures import disconnect
 from starling.cluster.node.standalone.handshake import RelayEnd, Route, silence_ms
 from starling.cluster.node.standalone.port import RETRY_MS, StandalonePort
 from starling.cluster.node.standalone.tunnel import PING, Accept, Address
@@ -54,7 +53,7 @@ class RelayPort(StandalonePort):
     def _is_primary(self) -> bool:
         """Whether this node can serve requests, so that none would get MOVED, CLUSTERDOWN or READONLY."""
         core, server = self._core, self._server
-        is_owner = core.is_ok and core.owners[0] is core.me and not server.is_sharded
+        is_owner = core.is_ok and core.owners[0] is core.me
         return is_owner and server.replication.primary is None and not server.loading
 
     def _admits(self) -> bool:
@@ -71,7 +70,7 @@ class RelayPort(StandalonePort):
         owner = self._core.owners[0]
         if owner is None or owner is self._core.me or owner.seems_down():
             return None
-        if not owner.relay_key or self._server.is_sharded:
+        if not owner.relay_key:
             return None
         return Route(owner.host, owner.bus_port, owner.relay_key, self._options.tls_cluster)
 
@@ -82,22 +81,16 @@ class RelayPort(StandalonePort):
         if not self._is_primary():
             if self._has_clients:
                 self._has_clients = False
-                self._disconnect(_needs_primary, answers=False)
+                plain = [each for each in self._clients if _needs_primary(each.session.origin)]
+                disconnect(self.world, plain, answers=False)
             for end in self._incoming:
                 if end.tunnel and not (end.entry_id or end.tunnel.streams) and end.tunnel.link.is_flushed():
                     end.abort()
         self._drop_outdated_tunnels()
 
-    def _disconnect(self, is_concerned: Callable[[ClientOrigin], bool], *, answers: bool) -> None:
-        leaving = [each for each in self._clients if is_concerned(each.session.origin) and not each.lingers]
-        for connection in leaving:
-            connection.lingers = True
-            (connection.close if answers else connection.close_unanswered)()
-        drain(self.world, dict.fromkeys(leaving, self.world.now_ms() + LINGER_MS))
-
     def _drop_outdated_tunnels(self) -> None:
         route = self._route()
-        if self._outgoing is not None and self._outgoing.route != route:
+        if self._outgoing is not None and (self._outgoing.route != route or self._server.is_sharded):
             self._drain_outgoing()
         owner, ends, self._draining = self._core.owners[0], self._draining, []
         for end in ends:
@@ -140,7 +133,11 @@ class RelayPort(StandalonePort):
         return ClientConnection(self._clients, origin)
 
     def _acceptor(self, entry_id: str) -> Accept | None:
-        return self._relayed_connection if self._is_primary() and not entry_id else None
+        return (
+            self._relayed_connection
+            if self._is_primary() and not (entry_id or self._server.is_sharded)
+            else None
+        )
 
     def _relayed_connection(self, by_tls: bool, _path: tuple[Address, ...]) -> Endpoint | None:
         if self._server.is_sharded or not self._admits():
@@ -162,7 +159,12 @@ class RelayPort(StandalonePort):
 
     def _dispatch(self) -> None:
         super()._dispatch()
-        if self._unoffered and (end := self._connect()) is not None and end.tunnel is not None:
+        if (
+            self._unoffered
+            and not self._server.is_sharded
+            and (end := self._connect()) is not None
+            and end.tunnel is not None
+        ):
             # Thousands of offers per retry would delay the failover that they wait for, so one probes first.
             probes = int(len(self._unoffered) == len(self._waiting))
             for client in list(islice(self._unoffered, probes if self._failure else None)):

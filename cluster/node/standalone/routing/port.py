@@ -11,6 +11,7 @@ from starling.cluster.node.clients.addresses import is_local
 from starling.cluster.node.clients.connections import ClientConnection
 from starling.cluster.node.clients.registry import Clients
 from starling.cluster.node.standalone.client import StandaloneClient
+from starling.cluster.node.standalone.departures import Departures
 from starling.cluster.node.standalone.relay import RelayPort
 from starling.cluster.node.standalone.routing.calls import Caller
 from starling.cluster.node.standalone.routing.client import RoutedClient, RoutedClients
@@ -25,10 +26,6 @@ from starling.cluster.spec.client_origin import ClientOrigin, StreamState
 _TICK_MS: Final = 1000
 
 
-def _is_client(origin: ClientOrigin) -> bool:
-    return origin.is_standalone and origin.stream is None
-
-
 class RoutingPort(RelayPort):
     """Routes new clients while a database is spread, and otherwise relays them.
 
@@ -41,6 +38,7 @@ class RoutingPort(RelayPort):
         self._callers: dict[Session, Caller] = {}
         self._offers = IndexOffers(self._tunnels, self._need_key)
         clients.server.buffers.tunnel_bytes = self._tunnels.unsent_bytes
+        self.departures = Departures(clients, core)
         super().__init__(clients, core)
         self._checked_ms = self.world.now_ms()
 
@@ -60,15 +58,14 @@ class RoutingPort(RelayPort):
 
     def primary_changed(self) -> None:
         super().primary_changed()
+        self.departures.slots_changed()
         self._tunnels.drop_outdated()
         self._routed.check_caches()
 
     def spread_changed(self) -> None:
-        """Once databases are spread, disconnects the clients that take them for whole. They still get the
-        replies to the requests that have run. A routed client can stay when the databases become whole.
-        """
+        """A routed client can stay when the databases become whole."""
         if self._server.is_sharded:
-            self._disconnect(_is_client, answers=True)
+            self.departures.begin()
         self.primary_changed()
 
     def reauthenticate(self) -> None:

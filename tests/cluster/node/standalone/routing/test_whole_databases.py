@@ -91,10 +91,10 @@ def test_a_script_cannot_flush_only_the_home_shard(grown):
     assert_placed(grown)
 
 
-def test_a_nodes_own_port_redirects_to_the_home_slot(grown):
+def test_a_nodes_own_port_redirects_to_the_home_shard(grown):
     other = grown.shards[1]
     key = grown.key_on(other)
-    assert other.call("GET", key).startswith(b"MOVED 0 " + grown.home.host.encode())
+    assert other.call("GET", key) == f"MOVED {key_slot(key.encode())} {grown.home.host}:{PORT}".encode()
     assert grown.home.call("GET", key) == key.encode()
     assert grown.home.call("CLUSTER", "COUNTKEYSINSLOT", "0") == len(KEYS)
     assert grown.home.call("CLUSTER", "COUNTKEYSINSLOT", str(key_slot(key.encode()))) == 0
@@ -206,3 +206,21 @@ def test_writes_and_flushes_in_whole_databases_do_not_disturb_a_move():
     tasks = cluster.home.node.cluster.migrations.tasks()
     assert tasks and not [task.error for task in tasks if "flushed" in task.error or "wrote" in task.error]
     assert_placed(cluster)
+
+
+def test_growth_lets_a_client_finish_its_transaction_and_waits_for_a_busy_one():
+    cluster = filled()
+    watching, busy = (cluster.plain(host) for host in cluster.hosts[-2:])
+    assert ask(watching, "WATCH k1", "MULTI", "RENAME k1 k2") == [b"OK", b"OK", b"QUEUED"]
+    assert busy.call("SELECT", 1) == b"OK"
+    cluster.start_growth()
+    for step in range(60):
+        assert busy.call("DBSIZE") == len(KEYS)
+        if step == 40:
+            assert watching.call("EXEC") == [b"OK"]
+        cluster.run(50)
+    assert watching.is_closed
+    while (size := busy.call("DBSIZE")) is not None:
+        assert size == len(KEYS)
+        cluster.run(20)
+    cluster.grow()
