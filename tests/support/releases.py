@@ -50,7 +50,11 @@ def _with_bytecode() -> Path:
 
 
 def node_command() -> tuple[str, ...]:
-    """Returns the command that starts a node of the release. -P keeps it from importing this checkout."""
+    return (*cli_command(), "node")
+
+
+def cli_command() -> tuple[str, ...]:
+    """Returns the release's `starling` command. -P keeps it from importing this checkout."""
     # Without cached bytecode every start would compile the whole package.
     environment = ("env", "-u", "PYTHONDONTWRITEBYTECODE", f"PYTHONPATH={_with_bytecode()}")
-    return (*environment, sys.executable, "-P", "-m", "starling.tools.cli", "node")
+    return (*environment, sys.executable, "-P", "-m", "starling.tools.cli")
