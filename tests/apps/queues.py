@@ -1,6 +1,7 @@
 """Runs a producer and a worker of each queue library, also across a failover."""
 
 import os
+import re
 import signal
 import subprocess
 import sys
@@ -18,6 +19,10 @@ KILLS = int(os.environ.get("STARLING_APP_KILLS", "0"))
 BEFORE, AFTER, LAST = range(25), range(25, 50), 50
 """The jobs that are submitted before the kill, right after it, and once the worker has recovered."""
 WAIT_S = 120
+CLUSTER_ERRORS = re.compile(
+    r"\b(MOVED|CROSSSLOT|CLUSTERDOWN|MASTERDOWN|NOREPLICAS|READONLY|UNCERTAIN)\b"
+    r"|(Moved|CrossSlot|ClusterDown|MasterDown|ReadOnly)Error"
+)
 
 
 @dataclass(frozen=True)
@@ -43,6 +48,8 @@ LIBRARIES = {
     "django": Library(f"django==5.2.20 {REDIS_PY}", "", 0),
     "bullmq": Library("", "worker", 2),
 }
+SIDEKIQ = Library("", f"sidekiq --concurrency 2 --require {FOLDER / 'sidekiq_jobs.rb'}", 2)
+"""Debian's. It returns no results, which run_across() needs."""
 
 
 class Application(ExitStack):
@@ -50,17 +57,19 @@ class Application(ExitStack):
 
     def __init__(self, name, url, folder, *, sharded=False):
         super().__init__()
-        self.library, self._folder = LIBRARIES[name], folder
+        self.name, self.library, self._folder = name, (LIBRARIES | {"sidekiq": SIDEKIQ})[name], folder
         self.exits = 0
         worker = self.library.worker.format(url=url).split()
-        code = snippet(name, sharded=sharded)
-        if self.library.packages:
-            (folder / "snippet.py").write_text(code)
+        if self.library is SIDEKIQ:
+            self._environment = dict(os.environ)
+            self._producer_command, self._worker_command = ["ruby", worker[-1]], worker
+        elif self.library.packages:
+            (folder / "snippet.py").write_text(snippet(name, sharded=sharded))
             self._environment = python_environment(self.library.packages.split(), FOLDER, folder)
             self._producer_command = [sys.executable, FOLDER / f"{name}_jobs.py"]
             self._worker_command = worker and [sys.executable, "-m", *worker]
         else:
-            (folder / "snippet.cjs").write_text(f"{code}module.exports = options;")
+            (folder / "snippet.cjs").write_text(f"{snippet(name, sharded=sharded)}module.exports = options;")
             self._environment = javascript_environment()
             self._producer_command = ["node", FOLDER / f"{name}_jobs.cjs"]
             self._worker_command = [*self._producer_command, *worker]

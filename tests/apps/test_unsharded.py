@@ -4,24 +4,18 @@ With `STARLING_APP_KILLS=10 pytest -s`, each library gets that many kills, and a
 with `appendfsync always` for comparison.
 """
 
-import re
 import sys
 
 import pytest
 
 from starling.testing import Server
 from tests.apps.javascript import PROGRAMS, run_javascript
-from tests.apps.queues import KILLS, LIBRARIES, WAIT_S, run_across
+from tests.apps.queues import CLUSTER_ERRORS, KILLS, LIBRARIES, WAIT_S, run_across
 from tests.e2e.unsharded import UnshardedCluster
 from tests.support.peers import peer_program
 from tests.support.process import output_of
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("apps"), pytest.mark.timeout(900)]
-
-CLUSTER_ERRORS = re.compile(
-    r"\b(MOVED|CROSSSLOT|CLUSTERDOWN|MASTERDOWN|NOREPLICAS|READONLY|UNCERTAIN)\b"
-    r"|(Moved|CrossSlot|ClusterDown|MasterDown|ReadOnly)Error"
-)
 
 
 @pytest.fixture(scope="module")
