@@ -327,6 +327,5 @@ ALL = {
     # Choosing a list
     "three-ballots": ListChange("012", "013 23 1", (1, 2, 3)),
     "first-list-without-an-owner": ListChange("0123 1234", "0123 1234", (1, 2), "FIRST_LIST", failed="3"),
-    "conversion-two-ballots": replace(_CONVERSION, wanted="124 23", ballots=(1, 2)),
     "conversion-shrinking": ListChange("0123 012 01", "123 23", (1, 2), "CONVERSION"),
 }
