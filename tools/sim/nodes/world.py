@@ -102,6 +102,18 @@ class _GuardedEndpoint:
             self._link.abort()
 
 
+class _Backlogged(_GuardedEndpoint):
+    """A connection to a paused node, which chooses the handler only when it runs again."""
+
+    def __init__(self, world: SimWorld, accept: Callable[[], Endpoint]) -> None:
+        super().__init__(world, _Unaccepted())
+        self._accept = accept
+
+    def connected(self, link: Link) -> None:
+        self._endpoint = self._accept()
+        super().connected(link)
+
+
 class _Unaccepted(SimEndpoint):
     """A connection for which accept() failed: it is closed, and the node never sees it."""
 
@@ -244,7 +256,9 @@ class SimWorld(Scheduler):
         self.errors.check("listen")
 
         def guarded() -> Endpoint:
-            return _Unaccepted() if self.errors.reason("accept") else _GuardedEndpoint(self, accept())
+            if self.errors.reason("accept"):
+                return _Unaccepted()
+            return _Backlogged(self, accept) if self.is_paused else _GuardedEndpoint(self, accept())
 
         return SimListener(self.network.bind_stream(self, self._bind_address(host), port, guarded), port)
 
