@@ -98,9 +98,11 @@ class ClusterParts:
         self.migrations = Migrations(
             world, log, server, core, engine, node.write_acks, node.clients, files, node.background, node
         )
+        # Even without the port, a primary serves the clients that other nodes relay.
+        self.standalone = RoutingPort(node.clients, core)
         self.autopilot = AutopilotHost(
             world, server, core, engine, files, self.migrations, node.background, node.shutdown_manager,
-            lambda: bool(self.standalone.departures.staying),
+            self.standalone.departures,
         )  # fmt: skip
         self.core_host = host = NodeCoreHost(node, core, self)
         self.bus = Bus(
@@ -108,14 +110,12 @@ class ClusterParts:
             log,
             host.receive,
             on_refused=lambda to: self.driver.refused(to),
-            accept_relay=lambda: self.standalone.accept_tunnel(),
+            accept_relay=self.standalone.accept_tunnel,
         )
         config_file = server.options.cluster_config_file
         self.driver: CoreDriver = CoreDriver(world, core, self.bus, host, config_file, settled_inputs)
         self.driver.wait_for_data()
         self.data_proof = DataProof(world, log, server, files.aof, files.aof_rewriter, self.driver)
-        # Even without the port, a primary serves the clients that other nodes relay.
-        self.standalone: RoutingPort = RoutingPort(node.clients, core)
         self.join_passwords = JoinPasswords(server, core, precedence, hashes)
         server.sharing = self.shared = SharedManager(
             world, log, server, core, engine, files, node.config_changes, precedence

@@ -22,6 +22,7 @@ from starling.cluster.node.lifecycle.shutdown import Shutdown
 from starling.cluster.node.migration.atomic.manager import Migrations
 from starling.cluster.node.persistence.parts import Persistence
 from starling.cluster.node.runtime.background import Background
+from starling.cluster.node.standalone.departures import Departures
 from starling.cluster.node.world import World
 from starling.cluster.server.server import Server
 from starling.protocol.gossip.autopilot_state import Change
@@ -41,7 +42,7 @@ class AutopilotHost:
         migrations: Migrations,
         background: Background,
         shutdown: Shutdown,
-        has_old_clients: Callable[[], bool],
+        departures: Departures,
     ) -> None:
         self._world = world
         self._server = server
@@ -51,8 +52,7 @@ class AutopilotHost:
         self._aof_rewriter = persistence.aof_rewriter
         self._migrations = migrations
         self._shutdown = shutdown
-        self._has_old_clients = has_old_clients
-        """Whether clients from before a growth are still connected, which would not survive a move."""
+        self._departures = departures
         self._meter = UsageMeter(world, server, core, persistence.rdb, migrations, background)
         self._mover = Mover(world, server, core, migrations, background, self._meter)
         self._status: tuple[object, ...] = (NodeStatus().usage, set(), False, False)
@@ -100,7 +100,8 @@ class AutopilotHost:
         for replica in self._server.primary_side.replicas:
             if replica.is_online and replica.node_id and replica.lag_s(now_ms) <= SYNCED_LAG_S:
                 synced.add(replica.node_id)
-        is_migrating = self._migrations.is_migrating or self._has_old_clients()
+        # The clients from before a growth would not survive a move.
+        is_migrating = self._migrations.is_migrating or bool(self._departures.staying)
         is_stopping = self._shutdown.is_waiting
         if (status := (usage, synced, is_migrating, is_stopping)) != self._status:
             self._status, ids = status, tuple(sorted(synced))
