@@ -89,6 +89,17 @@ Managed = Annotated[
 Unsharded = Annotated[bool, typer.Option("--unsharded", help="Start a cluster of one shard, with a spare.")]
 
 
+def _check_flags(
+    where: object, scenario: object, seed: int | None, access: Access, *, is_random: bool
+) -> None:
+    if scenario and seed is not None:
+        raise AdminError("--seed is for random faults and cannot be combined with --scenario")
+    if (scenario and is_random) or (where and not scenario and not is_random):
+        raise AdminError("choose the faults with either --scenario FILE or --random")
+    if not where and access != Access(login_of(None, None)):
+        raise AdminError("--user, --password and --tls require the address of a running cluster")
+
+
 @app.command()
 @with_access
 def chaos(
@@ -113,12 +124,7 @@ def chaos(
 
     Exits with 1 if a write was lost, duplicated or resurrected, or if the cluster did not heal.
     """
-    if scenario and seed is not None:
-        raise AdminError("--seed is for random faults and cannot be combined with --scenario")
-    if (scenario and is_random) or (where and not scenario and not is_random):
-        raise AdminError("choose the faults with either --scenario FILE or --random")
-    if not where and access != Access(login_of(None, None)):
-        raise AdminError("--user, --password and --tls require the address of a running cluster")
+    _check_flags(where, scenario, seed, access, is_random=is_random)
     is_single = unsharded or primaries == 1
     options = _options(
         primaries=primaries,

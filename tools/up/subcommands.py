@@ -117,14 +117,17 @@ Options = Annotated[
 ]
 
 
+Primaries = Annotated[
+    int | None,
+    typer.Option(
+        min=1, help=f"Number of primaries. Defaults to {_PRIMARIES}. Fewer make a self-managing cluster."
+    ),
+]
+
+
 @app.command()
 def up(
-    primaries: Annotated[
-        int | None,
-        typer.Option(
-            min=1, help=f"Number of primaries. Defaults to {_PRIMARIES}. Fewer make a self-managing cluster."
-        ),
-    ] = None,
+    primaries: Primaries = None,
     replicas: Annotated[
         int | None, typer.Option(min=0, help=f"Number of replicas per primary. Defaults to {_REPLICAS}.")
     ] = None,
