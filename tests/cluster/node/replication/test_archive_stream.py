@@ -47,7 +47,13 @@ def test_the_stream_starts_without_a_snapshot_and_reaches_each_point():
     assert encoded("SELECT 2", "MULTI", "SET a 1", "SET b 2", "EXEC") in stream
     assert (state.database, state.data_offset) == (2, archiver.start + stream.index(b"EXEC\r\n") + 6)
     assert replace(state, clock_ms=0, database=-1, data_offset=-1) == NodeState(
-        True, archiver.id, archiver.start + len(stream), keys=3, slots=[[0, 16383]], archives=["prod"]
+        True,
+        archiver.id,
+        archiver.start + len(stream),
+        keys=3,
+        slots=[[0, 16383]],
+        archives=["prod"],
+        spread="none",
     )
     assert info_fields(host.call("INFO"))["sync_full"] == "0"
 
