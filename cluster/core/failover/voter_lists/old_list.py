@@ -69,3 +69,5 @@ class OldList:
                 self._voters.are_changing or not source.owned or self._records.has_voted_against(source)
             )
             self._outbox.answer(source, VoterListAck(*self._outbox.header(), message.voters, is_fenced))
+        elif self._voters.old_list is not None and self._voters.old_list.recency > message.voters.recency:
+            self.send(source)

@@ -42,6 +42,7 @@ from starling.protocol.gossip.voter_messages import VoterPromise, VoterProposal,
 from starling.protocol.values import component, mutable
 
 REPEAT_MAX_MS = 800
+REMIND_MS = 1000
 DELAY_MS = 20
 """The minimum delay before a node proposes a list that adds or removes itself. It lets all the claims of one
 slot move arrive first.
@@ -82,7 +83,7 @@ class VoterAgreement:
         self._due_ms: int | None = None
         self._is_overridden = False
         self._promised_to = self._replaced_id = ""
-        self._highest_ballot = self._refusals = self._next_comparison_ms = 0
+        self._highest_ballot = self._refusals = self._next_comparison_ms = self._next_reminder_ms = 0
 
     # Adopting and spreading a list
 
@@ -117,8 +118,7 @@ class VoterAgreement:
         self._outbox.trace("warning", "Giving up the voters that are not reachable (user request).")
         if old is not None and not self._voters.are_changing:
             self._old_list.adopt(VoterList(max(me.config_epoch, old.ballot), old.version + 1, ids))
-            for peer in self._members.others:
-                self._old_list.send(peer)
+            self._next_reminder_ms = 0
         else:
             self._adopt(VoterList(0, self._new_series(), ids))
             self._spread()
@@ -283,12 +283,25 @@ class VoterAgreement:
         self._due_ms = self._env.now_ms + self._delay_ms() + self._env.rng.randint(wait_ms // 2, wait_ms)
 
     def deadline_ms(self) -> int | None:
-        if not self._must_propose():
-            return None if self._due_ms is None else self._env.now_ms
-        return self._due_ms or self._env.now_ms
+        now_ms = self._env.now_ms
+        due_ms = (
+            (self._due_ms or now_ms) if self._must_propose() else None if self._due_ms is None else now_ms
+        )
+        if not (self._voters.is_converting and self._me.owned):
+            return due_ms
+        return max(now_ms, min(self._next_reminder_ms, due_ms or self._next_reminder_ms))
+
+    def _remind_of_old_list(self) -> None:
+        """A member that has missed a takeover would otherwise count majorities by the list before it."""
+        if self._voters.is_converting and self._me.owned and self._env.now_ms >= self._next_reminder_ms:
+            self._next_reminder_ms = self._env.now_ms + REMIND_MS
+            for peer in self._members.others:
+                if not peer.fail_holds():
+                    self._old_list.send(peer)
 
     def tick(self) -> None:
         now_ms = self._env.now_ms
+        self._remind_of_old_list()
         if self._voters.stated_version:
             self._check_overrides()
         self._voters.await_list(is_due=False)

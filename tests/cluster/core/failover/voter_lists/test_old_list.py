@@ -124,3 +124,9 @@ def test_a_takeover_keeps_a_list_that_release_2_0_can_follow():
     cluster.run(5000)
     assert cluster.primary.call("CLUSTER", "FAILOVER", "TAKEOVER") == OK
     assert cluster.primary.core.voters.old_list.ids == (cluster.primary.node_id,)
+    for host in cluster.replicas:
+        host.start()
+        host.core.members.advertise(GROWTH, is_set=False)
+    cluster.until(
+        lambda: all(each.core.voters.ids == (cluster.primary.node_id,) for each in cluster.hosts), 5000
+    )
