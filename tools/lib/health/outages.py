@@ -146,6 +146,8 @@ class _Outages:
         ]:
             best = next((each for each in alive if each.slots), None) or self._best(alive)
             action = f"If the missing voters are lost for good, go on with {best.name}"
+            if len(status.voters) == 2 and not best.slots:
+                action += ". Stop the primary first: if it is only cut off, it still takes writes"
             remedies.append(
                 self._takeover(best, action, "the writes that only they have, even acknowledged ones")
             )
