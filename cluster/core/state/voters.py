@@ -114,7 +114,9 @@ class Voters:
             return False
         config = management.config
         # A cluster that has just been founded has an id, and no agreed shape yet.
-        is_managed = config.shape.shards or (management.cluster_id and not config.revision)
+        is_managed = config.shape.shards or (
+            self._settings.shards and management.cluster_id and not config.revision
+        )
         return management.spread.has_whole or bool(shards and is_managed)
 
     @property
@@ -224,7 +226,9 @@ class Voters:
 
     def let_me_serve(self) -> bool:
         """Returns whether this node would hear of a failover of its shard."""
-        return self.can_reach_majority() or (bool(self._members.me.owned) and self.need_my_vote())
+        me = self._members.me
+        is_irreplaceable = bool(me.owned) and me.voted_epoch <= me.config_epoch and self.need_my_vote()
+        return is_irreplaceable or self.can_reach_majority()
 
     def is_majority(self, answers: Mapping[str, Iterable[str]]) -> bool:
         """Returns whether a majority has answered. `answers` has the primaries that each voted to replace."""

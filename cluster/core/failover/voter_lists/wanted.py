@@ -37,13 +37,14 @@ class WantedVoters:
     def ids(self) -> tuple[str, ...]:
         """Returns the voters that this node's view calls for, or the agreed ones if it may lack an owner."""
         members, by_members = self._members, self._voters.include_replicas
-        if not members.primary_ids or (
-            self._slot_map.uncovered and (by_members or self._env.settings.require_full_coverage)
-        ):
-            return self._voters.saved.agreed.ids
+        agreed, home_primary = self._voters.saved.agreed, self._slot_map.owners[HOME_SLOT]
+        # Whole databases are served without the other slots, and have no majority without a list.
+        is_given_up = agreed.version and not agreed.ids and home_primary and self._management.spread.has_whole
+        may_lack_owner = self._slot_map.uncovered and (by_members or self._env.settings.require_full_coverage)
+        if not members.primary_ids or (may_lack_owner and not is_given_up):
+            return agreed.ids
         if not by_members:
             return members.primary_ids
-        home_primary = self._slot_map.owners[HOME_SLOT]
         assert home_primary is not None
         home = self._of_shard(home_primary)
         hosts = {each.hostname or each.host for each in home}

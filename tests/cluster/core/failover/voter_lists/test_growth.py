@@ -3,6 +3,7 @@
 import pytest
 
 from starling.protocol.resp.types import OK, ErrorReply
+from starling.tools.sim.nodes.network import Conditions
 from tests.cluster.node.replication.shard import KEY, Shard
 from tests.cluster.node.replication.unsharded import running
 from tests.support.managed import wait_stable
@@ -119,3 +120,51 @@ def test_two_shards_that_begin_to_manage_themselves_are_stable_once_members_vote
     wait_stable(cluster)
     cluster.primary.crash()
     cluster.until(lambda: cluster.replica.core.me.owned, 10_000)
+
+
+@pytest.mark.parametrize("delay_ms", [2, 6, 10])
+def test_one_of_two_voters_stops_serving_once_it_has_voted_for_its_successor(delay_ms):
+    cluster = running(
+        2, cluster_replicas="1", cluster_write_acks="0", cluster_seeds="10.0.0.1:7000 10.0.0.2:7000"
+    )
+    primary = cluster.primary
+    cluster.network.conditions = Conditions(latency_us=5000, jitter_us=0)
+    assert cluster.replica.call("CLUSTER", "FAILOVER") == OK
+    cluster.until(lambda: primary.core.me.voted_epoch > primary.core.me.config_epoch, 3000)
+    cluster.run(delay_ms)
+    cluster.isolate(primary)
+    cluster.run(20_000)
+    assert not (primary.core.me.owned and primary.core.is_ok)
+
+
+def test_a_new_member_follows_the_others_after_the_autopilot_was_turned_off():
+    cluster = Shard(2, cluster_write_acks="auto")
+    for shards, state in (("2", "stable"), ("0", "off")):
+        for host in cluster.hosts:
+            host.call_ok("CONFIG", "SET", "cluster-shards", shards)
+        cluster.until(lambda: {each.core.autopilot.state for each in cluster.hosts} == {state}, 60_000)  # noqa: B023
+    new = cluster.add_host()
+    new.call_ok("CLUSTER", "MEET", cluster.primary.host, "7000")
+    cluster.until(lambda: len(new.core.members.primary_ids) == 2 and new.core.management.cluster_id, 10_000)
+    assert not new.core.voters.include_replicas
+
+
+def test_the_home_shard_gets_a_list_after_the_other_shards_are_forgotten():
+    cluster = running(6, cluster_write_acks="auto")
+    wait_stable(cluster)
+    cluster.owner().call_ok("CLUSTER", "SHAPE", "SET", "SHARDS", "3", "REPLICAS", "1", "SPREAD", "1")
+    cluster.until(lambda: len(primaries(cluster)) == 3, 120_000)
+    cluster.run(1500)
+    wait_stable(cluster)
+    home = home_shard(cluster)
+    lost = sorted((each for each in cluster.hosts if each not in home), key=lambda each: each.core.me.owned)
+    ids = [each.node_id for each in lost]
+    for host in lost:
+        host.crash()
+    cluster.run(10_000)
+    for node_id in ids:
+        for host in home:
+            host.call_ok("CLUSTER", "FORGET", node_id)
+    cluster.until(
+        lambda: {*cluster.owner().core.voters.saved.agreed.ids} == {it.node_id for it in home}, 15_000
+    )
