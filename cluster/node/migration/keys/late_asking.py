@@ -48,7 +48,7 @@ class LateAsking:
 
     def is_redirected(self, session: Session, keys: list[DatabaseKey]) -> bool | None:
         """Implements Migrator.is_redirected()."""
-        slot = key_slot(keys[0][1])
+        slot = self._server.spread.slot(*keys[0])
         source, count = self._core.owners[slot], self._server.slot_state.import_counts[slot]
         if source is None or source is self._core.me or self._core.slot_map.is_restoring(slot):
             return True

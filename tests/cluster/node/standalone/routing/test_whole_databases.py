@@ -224,3 +224,16 @@ def test_growth_lets_a_client_finish_its_transaction_and_waits_for_a_busy_one():
         assert size == len(KEYS)
         cluster.run(20)
     cluster.grow()
+
+
+def test_a_survivor_takes_any_key_of_a_whole_database_while_it_restores_the_home_slot():
+    cluster = filled().grow()
+    for host in (cluster.home, replica_of(cluster, cluster.home)):
+        host.crash()
+    cluster.run(5000)
+    client = Client(cluster, cluster.shards[1], PORT)
+    assert client.call("CLUSTER", "SETSLOT", 0, "IMPORTING", cluster.shards[1].node_id) == b"OK"
+    for key in KEYS:
+        assert client.pipeline(["ASKING"], ["SET", key, 1])[-2:] == [b"OK", b"OK"]
+    cluster.run(3000)
+    assert stored(cluster.shards[1], 0) == KEYS
