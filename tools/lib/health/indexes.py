@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from starling.protocol.spread import HOME_SLOT
 from starling.tools.lib.console.quoting import quoted
 from starling.tools.lib.console.units import counted
 from starling.tools.lib.health.autopilot_status import MemberStatus
 from starling.tools.lib.health.findings import Finding, Kind, Remedy, Severity
 from starling.tools.lib.health.reports import ClusterReport, NodeReport, names
+from starling.tools.lib.nodes.spread import spread_in
 from starling.tools.lib.nodes.unindexed import Unindexed
 from starling.tools.lib.settings.values import printable
 
@@ -50,6 +52,8 @@ def find(report: ClusterReport) -> Iterator[Finding]:
     primaries = [each for each in report.owners if _is_comparable(report.of(each))]
     if not primaries:
         return
+    if 0 not in spread_in(report.best.fields):  # Only the home shard has the indexes of a whole database.
+        primaries = [each for each in primaries if HOME_SLOT in each.slots] or primaries[:1]
     newest = max(primaries, key=lambda each: report.of(each).fields[_VERSION])
     for primary in primaries:
         if text := _difference(report, primary, newest):
