@@ -5,6 +5,7 @@ Source: https://redis.io/docs/latest/develop/use/keyspace-notifications/
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable
 from functools import lru_cache
 from typing import Final
@@ -35,6 +36,7 @@ CLASSES: Final = {event.encode(): letter for letter, names in _NAMES.items() for
 _MODULE: Final = "d"
 _PREFIX: Final = b"__key"
 _KEYEVENT: Final = b"__keyevent@%d__:%b"
+_CHANNEL: Final = re.compile(rb"__key(space|event)@(0|[1-9][0-9]{0,9})__:")
 
 ALL: Final = "g$lshzxetd"
 """The event class letters that "A" stands for in `notify-keyspace-events`."""
@@ -63,16 +65,29 @@ class KeyspaceEvents:
         """Returns the databases of which a subscriber of a channel or pattern gets enabled notifications."""
         if not (self.wanted and may_be_notification(name, is_pattern)):
             return []
-        matches = matcher(name) if is_pattern else name.__eq__
+        if not is_pattern:  # A client may subscribe to the channels of thousands of keys.
+            return self._databases_of_channel(name)
+        matches = matcher(name)
         events = [event for event, letter in event_classes().items() if letter in self.wanted]
         found = []
         for database in range(self._database_count if events else 0):
             prefix = _channels(database, b"")[0]
-            by_key = can_match_prefix(name, prefix) if is_pattern else name.startswith(prefix)
-            by_event = "E" in self.wanted and [1 for each in events if matches(_KEYEVENT % (database, each))]
-            if by_event or (by_key and "K" in self.wanted):
+            by_event = "E" in self.wanted and can_match_prefix(name, _KEYEVENT % (database, b""))
+            if ("K" in self.wanted and can_match_prefix(name, prefix)) or (
+                by_event and [1 for each in events if matches(_KEYEVENT % (database, each))]
+            ):
                 found.append(database)
         return found
+
+    def _databases_of_channel(self, name: bytes) -> list[int]:
+        found = _CHANNEL.match(name)
+        if found is None or int(found[2]) >= self._database_count:
+            return []
+        if found[1] == b"space":
+            is_enabled = "K" in self.wanted and bool(self.wanted.strip("KE"))
+        else:
+            is_enabled = "E" in self.wanted and event_classes().get(name[found.end() :], "?") in self.wanted
+        return [int(found[2])] * is_enabled
 
     def notify(self, database: int, event: bytes, key: bytes) -> None:
         """Publishes those keyspace and keyevent notifications for `event` that are enabled."""

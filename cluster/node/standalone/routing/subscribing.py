@@ -30,11 +30,11 @@ class Subscribing:
         self._world, self._server = links.tunnels.world, links.tunnels.server
         is_pattern = name == "psubscribe"
         known = session.patterns if is_pattern else session.channels
-        self._names = [
+        self._names = {
             (each, is_pattern)
             for each in argv[1:]
             if each not in known and may_be_notification(each, is_pattern)
-        ]
+        }
         self._rank = min(filter(None, map(links.lowest_rank, self._names)), default=0)
         wait_ms = min(COUNT_WAIT_MS, self._server.options.standalone_wait_ms // 2)
         self._until_ms = 0 if session.channels or session.patterns else self._world.now_ms() + wait_ms

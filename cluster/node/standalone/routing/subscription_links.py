@@ -125,8 +125,10 @@ class SubscriptionLinks:
         self._server, self._core, self._pubsub = tunnels.server, tunnels.core, tunnels.server.pubsub
         self.links: dict[str, MemberLink] = {}
         self._changed: dict[Name, None] = {}
-        self._listened: dict[Name, None] = {}
-        self.unconfirmed: dict[Session, list[Name]] = {}
+        self._listened: dict[Name, int] = {}
+        """With the lowest_rank() of each, which holds for the settings in `_ranked_for`."""
+        self._ranked_for: object = None
+        self.unconfirmed: dict[Session, set[Name]] = {}
         """The new subscriptions whose clients still wait for their replies."""
         self._timer: Timer | None = None
 
@@ -161,7 +163,7 @@ class SubscriptionLinks:
         changed, self._changed = self._changed, {}
         for name in changed:
             if may_be_notification(*name) and self._routed(name):
-                self._listened[name] = None
+                self._listened[name] = self.lowest_rank(name)
             else:
                 self._listened.pop(name, None)
         for link in self.links.values():
@@ -237,7 +239,10 @@ class SubscriptionLinks:
 
     def disconnect(self, rank: int, *, spares_unconfirmed: bool) -> None:
         """Closes the listeners that may have missed notifications from a node of this rank."""
-        names = [name for name in self._listened if 0 < self.lowest_rank(name) <= rank] if rank else []
+        if (settings := (self._server.events.wanted, self._server.spread)) != self._ranked_for:
+            self._ranked_for = settings
+            self._listened = {name: self.lowest_rank(name) for name in self._listened}
+        names = [name for name, lowest in self._listened.items() if 0 < lowest <= rank] if rank else []
         sessions = {
             each: None
             for name in names

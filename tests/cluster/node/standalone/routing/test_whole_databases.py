@@ -5,6 +5,7 @@ from dataclasses import replace
 import pytest
 
 from starling.cluster.core.autopilot.reporter import Reporter
+from starling.cluster.node.standalone.routing.subscription_links import SubscriptionLinks
 from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.types import ErrorReply
 from starling.protocol.spread import UNDATED
@@ -237,3 +238,15 @@ def test_a_survivor_takes_any_key_of_a_whole_database_while_it_restores_the_home
         assert client.pipeline(["ASKING"], ["SET", key, 1])[-2:] == [b"OK", b"OK"]
     cluster.run(3000)
     assert stored(cluster.shards[1], 0) == KEYS
+
+
+def test_the_cost_of_a_subscription_to_many_keys_is_linear(monkeypatch):
+    cluster, calls = Growing(notify_keyspace_events="KEA").grow(), []
+    rank = SubscriptionLinks.lowest_rank
+    monkeypatch.setattr(SubscriptionLinks, "lowest_rank", lambda *args: calls.append(1) or rank(*args))
+    listener, channels = cluster.plain(), [f"__keyspace@1__:k{number}" for number in range(3000)]
+    listener.send("SUBSCRIBE", *channels)
+    cluster.until(lambda: len(listener.replies) == len(channels), 5000)
+    assert ask(cluster.plain(), "SELECT 1", "SET k2999 v") == [b"OK"] * 2
+    cluster.until(lambda: listener.replies[-1] == [b"message", channels[-1].encode(), b"set"], 1000)
+    assert len(calls) <= 3 * len(channels)
