@@ -225,7 +225,9 @@ class NodeStream:
         self._not_executed(request, reason, target)
 
     def _not_executed(self, request: Request, reason: bytes, target: bytes) -> None:
-        if request.options is not None and request.options.node_id:
+        # The same node takes it once both know the spread databases. A refused EXEC has lost its watches.
+        is_early = reason == routed.OTHER_SPREAD and request.options and request.options.queued is None
+        if request.options is not None and request.options.node_id and not is_early:
             request.was_refused, request.obstacle = True, reason
             self._replies.fail(request, reason)
         else:

@@ -120,7 +120,9 @@ def test_growth_disconnects_once_and_a_shrink_not_at_all():
     cluster.until(lambda: all(each.is_closed for each in clients), 5000)
     clients = [cluster.plain(host) for host in cluster.hosts]
     cluster.grow()
+    assert all(each.call("SCRIPT", "FLUSH") == b"OK" for each in clients)
     cluster.shrink()
+    assert all(each.call("SCRIPT", "FLUSH") == b"OK" for each in clients)
     for client in [*clients, *map(cluster.plain, cluster.hosts)]:
         assert client.pipeline(["SELECT", 1], ["MSET", *PAIRS], ["DBSIZE"])[1:] == [b"OK", len(KEYS)]
     assert sorted(host.node.server.stored_count() for host in cluster.hosts) == [0] * 3 + [2 * len(KEYS)] * 3
