@@ -55,6 +55,10 @@ SCRIPT_LEFT_SLOT: Final = (
     b"ERR On standalone-port of a sharded cluster, a script can only use the slot of its declared keys. "
     b"Pass its keys as KEYS, and give them the same {hash tag}"
 )
+CHANNEL_ELSEWHERE: Final = ErrorReply(
+    b"ERR SPUBLISH cannot be part of a transaction or script in a whole database, because its channel may "
+    b"be on another shard. Send it separately, or use PUBLISH"
+)
 
 _TEMPORARY: Final = (
     *(b"MOVED ", b"ASK ", b"TRYAGAIN ", b"CLUSTERDOWN ", b"MASTERDOWN ", b"LOADING "),

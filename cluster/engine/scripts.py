@@ -18,7 +18,7 @@ from starling.cluster.engine.checks import Request
 from starling.cluster.engine.command_table import CommandEntry, CommandTable, merge_slots
 from starling.cluster.engine.executor import Executor
 from starling.cluster.engine.propagate import ALL, Propagation
-from starling.cluster.engine.routed import SCRIPT_LEFT_SLOT, listed_slot
+from starling.cluster.engine.routed import CHANNEL_ELSEWHERE, SCRIPT_LEFT_SLOT, listed_slot
 from starling.cluster.engine.script_view import ScriptView, write_error
 from starling.cluster.scripting.bridge import Bridge
 from starling.cluster.scripting.runtime import Script
@@ -464,6 +464,8 @@ class ScriptCalls:
             client.slot = merge_slots(client.slot, slot)  # for the count of cross-slot requests
             if server.core is None:
                 return None
+            if server.is_sharded and entry.name == "spublish":
+                return CHANNEL_ELSEWHERE
             slot = HOME_SLOT
         elif slot != client.slot and client.origin.stream and slot != self._declared_slot(running.argv):
             return SCRIPT_LEFT_SLOT  # Even if this node has the slot, the script would fail after scaling.

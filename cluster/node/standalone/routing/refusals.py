@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from starling.cluster.engine.command_table import CommandEntry, is_custom
+from starling.cluster.engine.routed import CHANNEL_ELSEWHERE
 from starling.cluster.engine.shard_rules import command_kind, slots_kind
 from starling.cluster.node.standalone.routing.splitting import is_splittable
 from starling.cluster.server.server import Server
@@ -56,6 +57,8 @@ def refusal(entry: CommandEntry, argv: list[bytes], server: Server, session: Ses
         return ErrorReply(
             f"ERR {what} is not available on standalone-port of a sharded cluster: {reason}".encode()
         )
+    if is_in_transaction and entry.name == "spublish" and server.is_sharded and not is_spread:
+        return CHANNEL_ELSEWHERE
     if (
         not (is_spread and entry.is_keyed)
         or entry.name == "sunsubscribe"

@@ -252,3 +252,8 @@ def test_the_cost_of_a_subscription_to_many_keys_is_linear(monkeypatch):
     assert ask(cluster.plain(), "SELECT 1", "SET k2999 v") == [b"OK"] * 2
     cluster.until(lambda: listener.replies[-1] == [b"message", channels[-1].encode(), b"set"], 1000)
     assert len(calls) <= 3 * len(channels)
+
+
+def test_a_shard_channel_is_refused_in_a_transaction_or_script_of_a_whole_database(grown):
+    for lines in (["MULTI", "SPUBLISH c m"], ["EVAL redis.call('spublish','c','m') 0"]):
+        assert b"SPUBLISH cannot be part" in ask(grown.plain(), *lines)[-1]
