@@ -9,7 +9,7 @@ from starling.cluster.engine.engine import Engine
 from starling.cluster.node.migration.atomic.handshake import parse_reason
 from starling.cluster.scripting.shebang import ShebangError, library_name
 from starling.cluster.server.context import Context
-from starling.cluster.server.index_definitions import adopt, is_wanted
+from starling.cluster.server.index_definitions import adopt, forget_definitions, is_wanted
 from starling.cluster.server.server import Server
 from starling.cluster.session.session import Kind, Session
 from starling.cluster.spec.errors import CommandError
@@ -89,6 +89,9 @@ class ImportWriter:
         if self._server.spread != dated.spread:
             raise CommandRefused("The source and the target disagree about which databases are spread")
         self._server.slot_state.publish_spread()
+        core = self._server.core
+        if core is not None and not core.me.owned and len(core.slot_map.migrations) == 1:
+            forget_definitions(self._server)  # They may be from before a shrink. The source sends its own.
 
     def adopt_indexes(self, encoded: bytes) -> None:
         try:

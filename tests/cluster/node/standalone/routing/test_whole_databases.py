@@ -257,3 +257,12 @@ def test_the_cost_of_a_subscription_to_many_keys_is_linear(monkeypatch):
 def test_a_shard_channel_is_refused_in_a_transaction_or_script_of_a_whole_database(grown):
     for lines in (["MULTI", "SPUBLISH c m"], ["EVAL redis.call('spublish','c','m') 0"]):
         assert b"SPUBLISH cannot be part" in ask(grown.plain(), *lines)[-1]
+
+
+def test_an_index_that_was_dropped_on_one_shard_does_not_return_with_the_next_growth():
+    cluster = Growing()
+    assert ask(cluster.plain(), "FT.CREATE idx SCHEMA n NUMERIC") == [b"OK"]
+    cluster.grow("0").shrink()
+    assert ask(cluster.plain(), "FT.DROPINDEX idx") == [b"OK"]
+    cluster.grow("0").run(3000)
+    assert ask(cluster.plain(), "FT._LIST") == [[]]
