@@ -151,7 +151,7 @@ class ClusterParts:
         if server.options.appendonly and self._data_set.is_from_aof:
             self.core.execute(now_ms(), MarksLoaded())
         if server.is_sharded:  # While no database is spread, a node must not claim or import single slots.
-            self.core.execute(now_ms(), KeysLoaded(server.filled_slots()))
+            self.core.execute(now_ms(), KeysLoaded(server.filled_slots(whole=False)))
         files = self._data_set
         loaded = self.data_proof.verify(
             describe_data(server), files.file_state, is_repaired=files.is_repaired

@@ -547,10 +547,10 @@ class Server:
         """Returns the number of keys in all databases, including those in hidden slots."""
         return sum(map(Keyspace.stored_count, self.databases))
 
-    def filled_slots(self) -> tuple[int, ...]:
-        """Returns the numbers of the slots that have keys in any database."""
+    def filled_slots(self, *, whole: bool = True) -> tuple[int, ...]:
+        """Returns the numbers of the slots that have keys in any database, or only in the spread ones."""
         slots: set[int] = set()
-        for each in filter(len, self.databases):
+        for each in filter(len, self.databases if whole else self.spread_databases()):
             is_home = self.is_sharded and not self.is_spread(each.index)
             slots.update((HOME_SLOT,) if is_home else each.filled_slots())
         return tuple(sorted(slots))

@@ -253,6 +253,7 @@ class NodeCoreHost:
             self._server.replication.pinned = None
         self._server.refresh()
         self._cluster.open_slots.update()
+        self._stray_keys.check_home()
         self._cluster.migrations.update()
         self._server.maintenance.flush()
         self._server.sentinel.flush()

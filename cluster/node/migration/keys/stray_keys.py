@@ -5,6 +5,7 @@ with its keys still here, they are first set aside in a snapshot.
 
 from __future__ import annotations
 
+from collections.abc import Callable, Sequence
 from functools import partial
 from itertools import product
 
@@ -15,8 +16,10 @@ from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.world import Timer, World
 from starling.cluster.server.migration.slot_keys import slot_counter, used_databases
 from starling.cluster.server.server import Server
+from starling.cluster.store.keyspace import Keyspace
 from starling.protocol.archiving import MOVED_DEL
 from starling.protocol.gossip import slotset
+from starling.protocol.spread import HOME_SLOT
 
 GRACE_MS = 1000
 """The delay before the keys of a lost slot are deleted.
@@ -35,7 +38,7 @@ class StrayKeys:
     """Deletes keys in slots that this node does not own. Keys that may exist nowhere else are kept instead,
     and their slot is marked as IMPORTING so that `redis-cli --cluster fix` can find them.
 
-    The keys of whole databases are never deleted.
+    `fix` cannot move whole databases, so a former home shard sets them aside for a restore.
     """
 
     def __init__(
@@ -49,6 +52,7 @@ class StrayKeys:
         self._lost: set[int] = set()
         """The lost slots whose keys wait for `_timer`."""
         self._timer: Timer | None = None
+        self._leaves_home = False
 
     def promoted(self) -> None:
         """Called when this replica has become a primary. If it holds keys in a slot that another node owns,
@@ -59,7 +63,7 @@ class StrayKeys:
         """
         core = self._server.core
         if core is not None and self._server.is_sharded:
-            owned = filter(core.owners.id_of, self._server.filled_slots())
+            owned = filter(core.owners.id_of, self._server.filled_slots(whole=False))
             core.execute(self._world.now_ms(), KeysLoaded(tuple(owned)))
 
     def drop(self, slots: tuple[int, ...], migrating: tuple[int, ...]) -> None:
@@ -82,6 +86,40 @@ class StrayKeys:
         core.execute(self._world.now_ms(), KeysLoaded(kept))
         self._drop_later(filled, GRACE_MS)
 
+    def check_home(self) -> None:
+        """Called when the owners of slots may have changed."""
+        if self._server.spread.has_whole and not self._leaves_home and self._whole_strays():
+            self._leaves_home = True
+            self._later(self._save_whole, GRACE_MS)
+
+    def _later(self, call: Callable[[], None], delay_ms: int) -> Timer:
+        return self._world.call_at(self._world.now_ms() + delay_ms, partial(self._engine.when_idle, call))
+
+    def _whole_strays(self) -> list[Keyspace]:
+        """Returns the whole databases in which this primary has keys, although their home is elsewhere."""
+        server, core = self._server, self._server.core
+        home = None if core is None else core.owners[HOME_SLOT]
+        if core is None or home is None or not (server.is_sharded and core.is_ok) or server.loading:
+            return []
+        if core.me.is_replica or core.members.same_shard(home, core.me) or HOME_SLOT in core.importing:
+            return []
+        return [each for each in server.databases if len(each) and not server.is_spread(each.index)]
+
+    def _save_whole(self) -> None:
+        self._leaves_home = bool(self._whole_strays())
+        if self._leaves_home:
+            self._set_aside.save("its whole databases were given up", self._drop_whole)
+
+    def _drop_whole(self, failure: str) -> None:
+        if failure:
+            self._later(self._save_whole, _RETRY_MS)
+            return
+        self._leaves_home = False
+        for database in self._whole_strays():
+            text = f"Deleting the keys of the whole database {database.index}, whose home is another shard"
+            self._log("warning", f"{text}. `starling fix` does not return them; only a restore does")
+            self._delete(database.filled_slots(), [database])
+
     def orphaned(self, migrated: int) -> None:
         """Sets the keys aside before a sync with another shard, unless all are in the `migrated` slots."""
         if slotset.without(slotset.from_slots(self._server.filled_slots()), migrated):
@@ -91,8 +129,7 @@ class StrayKeys:
         self._lost.update(slots)
         if self._timer is not None:
             self._timer.cancel()
-        later = partial(self._engine.when_idle, self._save_lost)
-        self._timer = self._world.call_at(self._world.now_ms() + delay_ms, later)
+        self._timer = self._later(self._save_lost, delay_ms)
 
     def _strays(self, slots: list[int]) -> list[int]:
         """Returns those of the slots in which this primary still has keys that it does not own."""
@@ -119,18 +156,20 @@ class StrayKeys:
             self._drop_later(slots, _RETRY_MS)
             return
         strays = self._strays(slots)
-        self._delete([slot for slot in strays if slot not in core.importing])
+        self._delete([slot for slot in strays if slot not in core.importing], self._server.spread_databases())
         if kept := sum(slot in core.importing for slot in strays):
             self._log(
                 "warning",
                 f"This node keeps its keys of {kept} slots that others now own, and shows them as importing. "
                 f"So instead of the restore, run `starling fix {core.me.client_address}`, which returns the "
-                "keys to the cluster and closes the slots",
+                "keys to the cluster and closes the slots"
+                + " of the spread databases"
+                * self._server.spread.has_whole,
             )
 
-    def _delete(self, slots: list[int]) -> None:
+    def _delete(self, slots: Sequence[int], databases: list[Keyspace]) -> None:
         server = self._server
-        for slot, database in product(slots, used_databases(server.spread_databases())):
+        for slot, database in product(slots, used_databases(databases)):
             if not (count := database.slot_count(slot)):
                 continue
             self._log("verbose", f"Deleting {count} keys of hash slot {slot}, which this node no longer owns")

@@ -6,6 +6,7 @@ import pytest
 
 from starling.cluster.core.autopilot.reporter import Reporter
 from starling.cluster.node.standalone.routing.subscription_links import SubscriptionLinks
+from starling.protocol.gossip import slotset
 from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.types import ErrorReply
 from starling.protocol.spread import UNDATED
@@ -266,3 +267,22 @@ def test_an_index_that_was_dropped_on_one_shard_does_not_return_with_the_next_gr
     assert ask(cluster.plain(), "FT.DROPINDEX idx") == [b"OK"]
     cluster.grow("0").run(3000)
     assert ask(cluster.plain(), "FT._LIST") == [[]]
+
+
+def test_a_home_shard_that_was_given_up_sets_its_whole_databases_aside():
+    cluster = filled().grow()
+    old, heir = cluster.shards[:2]
+    lost = old, replica_of(cluster, old)
+    slots = ",".join(f"{first}-{last}" for first, last in slotset.to_ranges(old.node.core.me.owned))
+    for host in lost:
+        host.crash()
+    cluster.run(5000)
+    client = Client(cluster, heir, PORT)
+    assert client.call("CLUSTER", "SETSLOT", slots, "NODE", heir.node_id) == b"OK"
+    assert client.call("CLUSTER", "BUMPEPOCH")
+    cluster.run(3000)
+    for host in lost:
+        host.start()
+    cluster.until(lambda: not any(stored(host, 0) for host in lost), 30_000)
+    assert any(name.startswith("set-aside") for host in lost for name in host.disk.contents)
+    assert not any(0 in host.node.core.importing for host in lost if not stored(host, 1))
