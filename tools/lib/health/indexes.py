@@ -10,7 +10,7 @@ from starling.tools.lib.console.units import counted
 from starling.tools.lib.health.autopilot_status import MemberStatus
 from starling.tools.lib.health.findings import Finding, Kind, Remedy, Severity
 from starling.tools.lib.health.reports import ClusterReport, NodeReport, names
-from starling.tools.lib.nodes.spread import spread_in
+from starling.tools.lib.nodes.spread import is_mixed, spread_in
 from starling.tools.lib.nodes.unindexed import Unindexed
 from starling.tools.lib.settings.values import printable
 
@@ -50,10 +50,12 @@ STAMP_DIGITS = 32
 def find(report: ClusterReport) -> Iterator[Finding]:
     yield from _failures(report)
     primaries = [each for each in report.owners if _is_comparable(report.of(each))]
+    if primaries and is_mixed(spread := spread_in(report.best.fields)) and 0 not in spread:
+        # Only the home shard has the indexes of a whole database.
+        home_ids = {each.id for each in report.best.view if HOME_SLOT in each.slots}
+        primaries = [each for each in primaries if each.id in home_ids]
     if not primaries:
         return
-    if 0 not in spread_in(report.best.fields):  # Only the home shard has the indexes of a whole database.
-        primaries = [each for each in primaries if HOME_SLOT in each.slots] or primaries[:1]
     newest = max(primaries, key=lambda each: report.of(each).fields[_VERSION])
     for primary in primaries:
         if text := _difference(report, primary, newest):

@@ -10,6 +10,7 @@ from starling.tools.lib.console.units import show_bytes
 from starling.tools.lib.health import reading
 from starling.tools.lib.health.reports import ClusterReport
 from tests.cluster.node.replication.shard import put_files
+from tests.cluster.node.standalone.routing.grown import Growing
 from tests.support.search_shards import CREATE, Shards, names
 from tests.tools.admin.autopilot.addresses import at
 from tests.tools.lib.health.staging import Operator
@@ -120,3 +121,9 @@ def test_the_memory_finding_says_how_much_is_indexes(starling, shards):
     shards.hosts[0].call("SET", "{b}", "value")
     shards.run(2000)
     Operator(starling, shards).sees("out-of-memory", "can evict no key. Search indexes take about ")
+
+
+def test_only_the_home_shard_needs_the_indexes_of_a_whole_database(starling):
+    cluster = Growing()
+    assert cluster.plain().call("FT.CREATE", "idx", "SCHEMA", "n", "NUMERIC") == b"OK"
+    assert "indexes-differ" not in Operator(starling, cluster.grow()).codes()
