@@ -2,6 +2,7 @@
 
 import pytest
 
+from starling.cluster.node.standalone.routing.subscription_links import MemberLink
 from starling.protocol.gossip.capabilities import GROWTH
 from starling.protocol.keyslot import key_slot
 from starling.tools.sim.nodes.cluster import PORT
@@ -38,19 +39,20 @@ def test_every_node_gets_each_event_of_all_shards_once():
     assert events(cluster, direct) == [f"set {keys[1]}"]
 
 
-def test_only_the_events_that_a_node_listens_to_are_sent_and_permissions_apply():
+def test_only_the_events_that_a_node_listens_to_are_sent_and_permissions_apply(monkeypatch):
     cluster = Routed(notify_keyspace_events="KA")
     client, key = cluster.plain(), cluster.shard_keys()[1]
     channel = f"__keyspace@0__:{key}"
     ask(client, f"ACL SETUSER app on nopass +@all resetchannels &{channel}", "AUTH app x")
     assert client.call("PSUBSCRIBE", "__keyspace@0__:*").startswith(b"NOPERM")
     client.call("SUBSCRIBE", channel)
-    (stream,) = [each for each in cluster.shards[1].node.clients if each.session.kind.value == "pubsub"]
-    before = stream.account.written_bytes
-    ask(cluster.plain(), f"SET {{{key}}}other 1")
-    assert stream.account.written_bytes == before
-    ask(cluster.plain(), f"SET {key} 1")
+    arrived, received = bytearray(), MemberLink.received
+    monkeypatch.setattr(
+        MemberLink, "received", lambda link, data: arrived.extend(data) or received(link, data)
+    )
+    ask(cluster.plain(), f"SET {{{key}}}other 1", f"SET {key} 1")
     assert client.reply() == [b"message", channel.encode(), b"set"]
+    assert channel.encode() in arrived and b"other" not in arrived
     ask(cluster.plain(), "ACL SETUSER app resetchannels")
     cluster.until(lambda: client.is_closed, 1000)
 
