@@ -16,7 +16,7 @@ MEMORY_SHARE_MAX = 0.8
 USEFUL_ROOM_SHARE = 0.01
 """A shard counts as full if less than this share of maxmemory is left, so that moves do not get ever smaller.
 """
-ADVICE = "raise maxmemory or the container's memory limit, delete keys, or set an eviction policy"
+ADVICE = "raise maxmemory or the container's memory limit, or delete keys"
 
 
 class Headroom:
