@@ -219,7 +219,7 @@ def test_growth_lets_a_client_finish_its_transaction_and_waits_for_a_busy_one():
     assert busy.call("SELECT", 1) == b"OK"
     cluster.start_growth()
     for step in range(60):
-        assert busy.call("DBSIZE") == len(KEYS)
+        assert (busy.call("DBSIZE"), busy.call("MGET", *KEYS)) == (len(KEYS), KEYS)
         if step == 40:
             assert watching.call("EXEC") == [b"OK"]
         cluster.run(50)
