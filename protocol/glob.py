@@ -21,6 +21,7 @@ from starling.protocol.wildcards import has_prefix, matches_pieces
 
 _ANY = b"[\\x00-\\xff]"
 _NONE = b"(?!)"
+_WILDCARD = re.compile(rb"[*?[\\]")
 _SINGLE = re.compile(rb"\[\^?(?:\\.|[^\]\\]-.|[^\]])*\]?|\\.", re.DOTALL)
 """Finds the `[...]` classes and backslash escapes in a glob pattern. Each matches exactly one byte of
 text.
@@ -128,8 +129,11 @@ def covers_prefix(pattern: bytes, prefix: bytes) -> bool:
 
 def can_match_prefix(pattern: bytes, prefix: bytes) -> bool:
     """Returns whether the pattern allows a text to begin with `prefix`."""
-    at = 0
-    for index in range(len(prefix)):
+    special = _WILDCARD.search(pattern, 0, len(prefix))
+    at = len(prefix) if special is None else special.start()
+    if pattern[:at] != prefix[:at]:
+        return False
+    for index in range(at, len(prefix)):
         single = _SINGLE.match(pattern, at)
         token = pattern[at : at + 1] if single is None else single[0]
         if token == b"*":

@@ -67,14 +67,13 @@ class KeyspaceEvents:
             return []
         if not is_pattern:  # A client may subscribe to the channels of thousands of keys.
             return self._databases_of_channel(name)
-        matches = matcher(name)
         events = [event for event, letter in event_classes().items() if letter in self.wanted]
         found = []
         for database in range(self._database_count if events else 0):
             prefix = _channels(database, b"")[0]
             by_event = "E" in self.wanted and can_match_prefix(name, _KEYEVENT % (database, b""))
             if ("K" in self.wanted and can_match_prefix(name, prefix)) or (
-                by_event and [1 for each in events if matches(_KEYEVENT % (database, each))]
+                by_event and any(map(matcher(name), [_KEYEVENT % (database, each) for each in events]))
             ):
                 found.append(database)
         return found
