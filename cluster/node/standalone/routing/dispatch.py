@@ -100,6 +100,8 @@ class Dispatcher:
     def _goes_home(self, entry: CommandEntry) -> bool:
         """Returns whether a request is about whole databases."""
         server = self._tunnels.server
+        if entry.name == "publish":  # After a shrink, the primary has the subscribers of new connections.
+            return not server.is_sharded
         if entry.is_search or entry.name == "swapdb":
             return not server.is_spread(0) if entry.is_search else server.spread.has_whole
         if server.is_spread(self._session.database) or entry.name == "flushall" or "pubsub" in entry.flags:

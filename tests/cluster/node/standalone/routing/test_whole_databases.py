@@ -286,3 +286,13 @@ def test_a_home_shard_that_was_given_up_sets_its_whole_databases_aside():
     cluster.until(lambda: not any(stored(host, 0) for host in lost), 30_000)
     assert any(name.startswith("set-aside") for host in lost for name in host.disk.contents)
     assert not any(0 in host.node.core.importing for host in lost if not stored(host, 1))
+
+
+def test_a_connection_from_before_a_shrink_counts_the_new_subscribers():
+    cluster = Growing().grow()
+    publishers = [cluster.plain(host) for host in cluster.hosts]
+    assert [each.call("PUBLISH", "c", "m") for each in publishers] == [0] * 6
+    cluster.shrink()
+    cluster.run(2000)
+    assert cluster.plain().call("SUBSCRIBE", "c") == [b"subscribe", b"c", 1]
+    assert [each.call("PUBLISH", "c", "m") for each in publishers] == [1] * 6
