@@ -16,6 +16,7 @@ from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import parts
 from starling.protocol.data_state import DataState
 from starling.protocol.position import Content
+from starling.protocol.spread import HOME_SLOT
 from starling.protocol.values import component
 
 _NEED_THE_ID = (
@@ -173,7 +174,10 @@ class CommandDispatch:
                 self._to.setslot.node(command)
             case reports.KeysLoaded() if not (management.retired_id or management.saved.is_released):
                 self._to.atomic.trim_outdated(command.slots)
-                self._to.setslot.keys_loaded(command)
+                # A tool would try to move an importing slot here, and the home slot cannot move.
+                is_pinned = management.spread.has_whole and self._slot_map.owners[HOME_SLOT] is not None
+                slots = tuple(each for each in command.slots if not (is_pinned and each == HOME_SLOT))
+                self._to.setslot.keys_loaded(reports.KeysLoaded(slots))
             case reports.NodesListed():
                 self._to.bursts.reveal()
             case reports.MarksLoaded():

@@ -107,8 +107,14 @@ class StrayKeys:
 
     def _save_whole(self) -> None:
         self._leaves_home = bool(self._whole_strays())
-        if self._leaves_home:
+        if self._leaves_home and (self._server.options.appendonly or self._server.options.save):
             self._set_aside.save("its whole databases were given up", self._drop_whole)
+        elif self._leaves_home:
+            self._log(
+                "warning",
+                "This node keeps the keys of whole databases whose home is another shard. To return them, "
+                "run BGSAVE here, and `starling restore --skip-existing` with that file. Then empty this node",
+            )
 
     def _drop_whole(self, failure: str) -> None:
         if failure:
@@ -158,14 +164,15 @@ class StrayKeys:
         strays = self._strays(slots)
         self._delete([slot for slot in strays if slot not in core.importing], self._server.spread_databases())
         if kept := sum(slot in core.importing for slot in strays):
-            self._log(
-                "warning",
-                f"This node keeps its keys of {kept} slots that others now own, and shows them as importing. "
-                f"So instead of the restore, run `starling fix {core.me.client_address}`, which returns the "
-                "keys to the cluster and closes the slots"
-                + " of the spread databases"
-                * self._server.spread.has_whole,
+            fix = f"`starling fix {core.me.client_address}`"
+            fix += ", which returns the keys to the cluster and closes the slots"
+            advice = f"So instead of the restore, run {fix}"
+            if self._server.spread.has_whole:
+                advice = f"So first run {fix}. Only the restore returns slot 0 and the whole databases"
+            text = (
+                f"This node keeps its keys of {kept} slots that others now own, and shows them as importing"
             )
+            self._log("warning", f"{text}. {advice}")
 
     def _delete(self, slots: Sequence[int], databases: list[Keyspace]) -> None:
         server = self._server

@@ -10,6 +10,7 @@ from starling.protocol.gossip import slotset
 from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.types import ErrorReply
 from starling.protocol.spread import UNDATED
+from starling.tools.lib.histories.recording import tag_of
 from starling.tools.sim.nodes.cluster import PORT
 from tests.cluster.node.standalone.clients import Client
 from tests.cluster.node.standalone.routing.cluster import ask, replica_of, scan
@@ -269,23 +270,26 @@ def test_an_index_that_was_dropped_on_one_shard_does_not_return_with_the_next_gr
     assert ask(cluster.plain(), "FT._LIST") == [[]]
 
 
-def test_a_home_shard_that_was_given_up_sets_its_whole_databases_aside():
-    cluster = filled().grow()
+@pytest.mark.parametrize("appendonly", ["yes", "no"])
+def test_a_home_shard_that_was_given_up_deletes_its_whole_databases_only_after_saving_them(appendonly):
+    cluster = filled(appendonly=appendonly, save="").grow()
+    assert ask(cluster.plain(), "SELECT 1", f"SET {tag_of(0)} 1") == [b"OK"] * 2
     old, heir = cluster.shards[:2]
     lost = old, replica_of(cluster, old)
     slots = ",".join(f"{first}-{last}" for first, last in slotset.to_ranges(old.node.core.me.owned))
     for host in lost:
-        host.crash()
+        host.world.pause()
     cluster.run(5000)
     client = Client(cluster, heir, PORT)
     assert client.call("CLUSTER", "SETSLOT", slots, "NODE", heir.node_id) == b"OK"
     assert client.call("CLUSTER", "BUMPEPOCH")
     cluster.run(3000)
     for host in lost:
-        host.start()
-    cluster.until(lambda: not any(stored(host, 0) for host in lost), 30_000)
-    assert any(name.startswith("set-aside") for host in lost for name in host.disk.contents)
-    assert not any(0 in host.node.core.importing for host in lost if not stored(host, 1))
+        host.world.resume()
+    cluster.run(10_000)
+    is_saved = any(name.startswith("set-aside") for name in old.disk.contents)
+    assert (is_saved, stored(old, 0)) == ((True, []) if appendonly == "yes" else (False, KEYS))
+    assert old.node.core.importing and 0 not in old.node.core.importing
 
 
 def test_a_connection_from_before_a_shrink_counts_the_new_subscribers():
