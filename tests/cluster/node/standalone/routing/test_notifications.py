@@ -45,11 +45,11 @@ def test_only_the_events_that_a_node_listens_to_are_sent_and_permissions_apply(m
     channel = f"__keyspace@0__:{key}"
     ask(client, f"ACL SETUSER app on nopass +@all resetchannels &{channel}", "AUTH app x")
     assert client.call("PSUBSCRIBE", "__keyspace@0__:*").startswith(b"NOPERM")
-    client.call("SUBSCRIBE", channel)
     arrived, received = bytearray(), MemberLink.received
     monkeypatch.setattr(
         MemberLink, "received", lambda link, data: arrived.extend(data) or received(link, data)
     )
+    client.call("SUBSCRIBE", channel)
     ask(cluster.plain(), f"SET {{{key}}}other 1", f"SET {key} 1")
     assert client.reply() == [b"message", channel.encode(), b"set"]
     assert channel.encode() in arrived and b"other" not in arrived
