@@ -113,7 +113,8 @@ class StrayKeys:
             self._log(
                 "warning",
                 "This node keeps the keys of whole databases whose home is another shard. To return them, "
-                "run BGSAVE here, and `starling restore --skip-existing` with that file. Then empty this node",
+                "run BGSAVE here, and `starling restore --skip-existing` with that file. Then empty this "
+                "node",
             )
 
     def _drop_whole(self, failure: str) -> None:
