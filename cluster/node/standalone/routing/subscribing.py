@@ -66,7 +66,7 @@ class Subscribing:
             if missing := [peer for peer in sources if not self._knows(peer)]:
                 request.obstacle = links.obstacle(missing[0])
             elif self._world.now_ms() >= self._until_ms or not any(map(self._is_prompt, late)):
-                links.unconfirmed.pop(session, None)
+                links.confirm(session)
                 return [piece for reply in self._replies for piece in to_pieces(reply, session.protocol)]
             yield []
 

@@ -128,6 +128,8 @@ class SubscriptionLinks:
         self._listened: dict[Name, int] = {}
         """With the lowest_rank() of each, which holds for the settings in `_ranked_for`."""
         self._ranked_for: object = None
+        self._swept_rank = NO_KEYS
+        """No confirmed listener needs a node of this rank. It spares each report a pass over all names."""
         self.unconfirmed: dict[Session, set[Name]] = {}
         """The new subscriptions whose clients still wait for their replies."""
         self._timer: Timer | None = None
@@ -162,6 +164,7 @@ class SubscriptionLinks:
             return
         changed, self._changed = self._changed, {}
         for name in changed:
+            self._swept_rank = NO_KEYS
             if may_be_notification(*name) and self._routed(name):
                 self._listened[name] = self.lowest_rank(name)
             else:
@@ -237,12 +240,19 @@ class SubscriptionLinks:
         is_old = peer is not self._core.me and peer.capabilities is not None and not peer.supports(GROWTH)
         return (_NOT_UPGRADED if is_old else _NO_LINK) % peer.client_address.encode()
 
+    def confirm(self, session: Session) -> None:
+        self.unconfirmed.pop(session, None)
+        self._swept_rank = NO_KEYS
+
     def disconnect(self, rank: int, *, spares_unconfirmed: bool) -> None:
         """Closes the listeners that may have missed notifications from a node of this rank."""
         if (settings := (self._server.events.wanted, self._server.spread)) != self._ranked_for:
-            self._ranked_for = settings
+            self._ranked_for, self._swept_rank = settings, NO_KEYS
             self._listened = {name: self.lowest_rank(name) for name in self._listened}
-        names = [name for name, lowest in self._listened.items() if 0 < lowest <= rank] if rank else []
+        if not rank or (spares_unconfirmed and rank <= self._swept_rank):
+            return
+        self._swept_rank = max(rank, self._swept_rank)
+        names = [name for name, lowest in self._listened.items() if 0 < lowest <= rank]
         sessions = {
             each: None
             for name in names

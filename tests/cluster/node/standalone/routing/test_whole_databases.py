@@ -6,6 +6,7 @@ import pytest
 
 from starling.cluster.core.autopilot.reporter import Reporter
 from starling.cluster.node.standalone.routing.subscription_links import SubscriptionLinks
+from starling.cluster.server.publications import Publications
 from starling.protocol.gossip import slotset
 from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.types import ErrorReply
@@ -248,12 +249,14 @@ def test_the_cost_of_a_subscription_to_many_keys_is_linear(monkeypatch):
     cluster, calls = Growing(notify_keyspace_events="KEA").grow(), []
     rank = SubscriptionLinks.lowest_rank
     monkeypatch.setattr(SubscriptionLinks, "lowest_rank", lambda *args: calls.append(1) or rank(*args))
+    passes, disconnect = [], Publications.disconnect
+    monkeypatch.setattr(Publications, "disconnect", lambda *args: passes.append(1) or disconnect(*args))
     listener, channels = cluster.plain(), [f"__keyspace@1__:k{number}" for number in range(3000)]
     listener.send("SUBSCRIBE", *channels)
     cluster.until(lambda: len(listener.replies) == len(channels), 5000)
     assert ask(cluster.plain(), "SELECT 1", "SET k2999 v") == [b"OK"] * 2
     cluster.until(lambda: listener.replies[-1] == [b"message", channels[-1].encode(), b"set"], 1000)
-    assert len(calls) <= 3 * len(channels)
+    assert len(calls) <= 3 * len(channels) and len(passes) <= 4
 
 
 def test_a_shard_channel_is_refused_in_a_transaction_or_script_of_a_whole_database(grown):
