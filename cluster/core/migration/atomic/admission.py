@@ -71,9 +71,11 @@ def check_migration(
 
 
 def check_home_slot(management: parts.Management, slot_map: parts.SlotMap, slots: int) -> None:
-    """Raises CommandRefused if whole databases would lose their slot. A lost shard's may be reassigned."""
+    """Raises CommandRefused if whole databases would lose their slot. A lost shard's may be reassigned,
+    even if no majority is left to mark it as FAIL.
+    """
     home = slot_map.owners[HOME_SLOT]
-    if management.spread.has_whole and slotset.contains(slots, HOME_SLOT) and home and not home.failed:
+    if management.spread.has_whole and slotset.contains(slots, HOME_SLOT) and home and not home.failing:
         raise CommandRefused(f"ERR Slot {HOME_SLOT} cannot move, because the whole databases belong to it")
 
 

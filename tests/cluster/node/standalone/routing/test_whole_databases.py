@@ -303,3 +303,13 @@ def test_a_connection_from_before_a_shrink_counts_the_new_subscribers():
     cluster.run(2000)
     assert cluster.plain().call("SUBSCRIBE", "c") == [b"subscribe", b"c", 1]
     assert [each.call("PUBLISH", "c", "m") for each in publishers] == [1] * 6
+
+
+def test_the_home_slot_can_be_reassigned_when_the_home_shard_took_the_majority_with_it():
+    cluster = Growing().grow(shards=2)
+    for host in (cluster.home, replica_of(cluster, cluster.home)):
+        host.crash()
+    cluster.run(5000)
+    heir = cluster.shards[1]
+    assert not heir.node.core.owners[0].failed
+    assert Client(cluster, heir, PORT).call("CLUSTER", "SETSLOT", 0, "NODE", heir.node_id) == b"OK"
