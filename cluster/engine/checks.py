@@ -249,7 +249,8 @@ def _slot_of(server: Server, request: Request, keys: list[bytes]) -> int:
     if server.is_spread(request.session.database) or (server.is_sharded and "pubsub" in request.entry.flags):
         slot, origin = common_slot(keys), request.session.origin  # Shard channels belong to no database.
         # A client from before a growth is not routed, and stays only while one shard has all slots.
-        return HOME_SLOT if slot == SEVERAL_SLOTS and origin.is_standalone and origin.stream is None else slot
+        is_early = slot == SEVERAL_SLOTS and origin.is_standalone and origin.stream is None
+        return HOME_SLOT if is_early and not request.any("runs_scripts") else slot
     if request.entry.name == "migrate" and (slot := common_slot(keys)) in server.slot_state.marks:
         return slot  # redis-cli moves the keys of all databases from database 0.
     return HOME_SLOT

@@ -222,6 +222,9 @@ def test_growth_lets_a_client_finish_its_transaction_and_waits_for_a_busy_one():
     cluster.start_growth()
     for step in range(60):
         assert (busy.call("DBSIZE"), busy.call("MGET", *KEYS)) == (len(KEYS), KEYS)
+        if step == 20:
+            script = "#!lua\nredis.call('del', KEYS[1]); redis.call('del', KEYS[2])"
+            assert busy.call("EVAL", script, 2, "k1", "k2").startswith(b"CROSSSLOT")
         if step == 40:
             assert watching.call("EXEC") == [b"OK"]
         cluster.run(50)
