@@ -38,7 +38,8 @@ class StrayKeys:
     """Deletes keys in slots that this node does not own. Keys that may exist nowhere else are kept instead,
     and their slot is marked as IMPORTING so that `redis-cli --cluster fix` can find them.
 
-    `fix` cannot move whole databases, so a former home shard sets them aside for a restore.
+    `fix` cannot move the home slot, so a former home shard sets its keys aside for a restore. They include
+    the whole databases.
     """
 
     def __init__(
@@ -88,44 +89,47 @@ class StrayKeys:
 
     def check_home(self) -> None:
         """Called when the owners of slots may have changed."""
-        if self._server.spread.has_whole and not self._leaves_home and self._whole_strays():
+        if self._server.spread.has_whole and not self._leaves_home and self._home_strays():
             self._leaves_home = True
-            self._later(self._save_whole, GRACE_MS)
+            self._later(self._save_home, GRACE_MS)
 
     def _later(self, call: Callable[[], None], delay_ms: int) -> Timer:
         return self._world.call_at(self._world.now_ms() + delay_ms, partial(self._engine.when_idle, call))
 
-    def _whole_strays(self) -> list[Keyspace]:
-        """Returns the whole databases in which this primary has keys, although their home is elsewhere."""
+    def _home_strays(self) -> list[Keyspace]:
+        """Returns the databases in which this primary has keys of the home slot, which is another shard's."""
         server, core = self._server, self._server.core
         home = None if core is None else core.owners[HOME_SLOT]
         if core is None or home is None or not (server.is_sharded and core.is_ok) or server.loading:
             return []
         if core.me.is_replica or core.members.same_shard(home, core.me) or HOME_SLOT in core.importing:
             return []
-        return [each for each in server.databases if len(each) and not server.is_spread(each.index)]
+        used = filter(len, server.databases)
+        return [each for each in used if not server.is_spread(each.index) or each.slot_count(HOME_SLOT)]
 
-    def _save_whole(self) -> None:
-        self._leaves_home = bool(self._whole_strays())
-        if self._leaves_home and (self._server.options.appendonly or self._server.options.save):
-            self._set_aside.save("its whole databases were given up", self._drop_whole)
-        elif self._leaves_home:
+    def _save_home(self) -> None:
+        server, strays = self._server, self._home_strays()
+        self._leaves_home = bool(strays)
+        if strays and (server.options.appendonly or server.options.save):
+            self._set_aside.save(f"slot {HOME_SLOT} and the whole databases were given up", self._drop_home)
+        elif strays:
+            whole = ", ".join(str(each.index) for each in strays if not server.is_spread(each.index))
             self._log(
                 "warning",
-                "This node keeps the keys of whole databases whose home is another shard. To return them, "
-                "run BGSAVE here, and `starling restore --skip-existing` with that file. Then empty this "
-                "node",
+                f"This node keeps its old keys of slot {HOME_SLOT} and of the whole databases. To return "
+                "them, run BGSAVE here, and `starling restore --skip-existing` with that file. Then delete "
+                f"them on this node's own port, with CLUSTER FLUSHSLOT {HOME_SLOT}"
+                + f", and FLUSHDB in the databases {whole}"
+                * bool(whole),
             )
 
-    def _drop_whole(self, failure: str) -> None:
+    def _drop_home(self, failure: str) -> None:
         if failure:
-            self._later(self._save_whole, _RETRY_MS)
+            self._later(self._save_home, _RETRY_MS)
             return
         self._leaves_home = False
-        for database in self._whole_strays():
-            text = f"Deleting the keys of the whole database {database.index}, whose home is another shard"
-            self._log("warning", f"{text}. `starling fix` does not return them; only a restore does")
-            self._delete(database.filled_slots(), [database])
+        for each in self._home_strays():
+            self._delete([HOME_SLOT] if self._server.is_spread(each.index) else each.filled_slots(), [each])
 
     def orphaned(self, migrated: int) -> None:
         """Sets the keys aside before a sync with another shard, unless all are in the `migrated` slots."""
@@ -145,6 +149,7 @@ class StrayKeys:
             return []
         # An atomic migration trims its own slots, and may have started to import one again.
         wanted = core.me.owned | core.slot_map.migration_slots
+        wanted |= self._server.spread.has_whole << HOME_SLOT  # check_home() takes care of it.
         filled = filter(slot_counter(self._server.spread_databases()), slots)
         return [slot for slot in filled if not slotset.contains(wanted, slot)]
 
@@ -169,7 +174,8 @@ class StrayKeys:
             fix += ", which returns the keys to the cluster and closes the slots"
             advice = f"So instead of the restore, run {fix}"
             if self._server.spread.has_whole:
-                advice = f"So first run {fix}. Only the restore returns slot 0 and the whole databases"
+                rest = "Only the last restore in this log returns slot 0 and the whole databases"
+                advice = f"So first run {fix}. {rest}"
             text = (
                 f"This node keeps its keys of {kept} slots that others now own, and shows them as importing"
             )

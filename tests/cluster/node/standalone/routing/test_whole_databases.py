@@ -295,6 +295,7 @@ def test_a_home_shard_that_was_given_up_deletes_its_whole_databases_only_after_s
     cluster.run(10_000)
     is_saved = any(name.startswith("set-aside") for name in old.disk.contents)
     assert (is_saved, stored(old, 0)) == ((True, []) if appendonly == "yes" else (False, KEYS))
+    assert (tag_of(0).encode() in stored(old, 1)) == (appendonly == "no")
     assert old.node.core.importing and 0 not in old.node.core.importing
 
 
