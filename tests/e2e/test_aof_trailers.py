@@ -10,8 +10,7 @@ from starling.protocol.aof import ANNOTATION_BYTES_MAX
 from starling.protocol.aof_trailers import parse_trailer
 from starling.tools.lib.client.connection import info
 from starling.tools.lib.errors import AdminError
-from starling.tools.lib.local.processes import NODE_COMMAND
-from tests.e2e.unsharded import UnshardedCluster
+from tests.e2e.mixed import MixedUnshardedCluster
 from tests.support import releases
 from tests.support.server_process import REDIS_7_0, STARLING
 from tests.support.waiting import until
@@ -78,11 +77,6 @@ def test_a_lone_writer_s_aof_is_at_most_1_4_times_that_of_redis(launch, replicas
         assert all(theirs <= each <= 1.4 * theirs for each in ours), (shape, ours, theirs)
 
 
-def start_as(cluster, command, *ports):
-    cluster.local._command = command
-    cluster.restart(*ports)
-
-
 def increase(cluster, port, times):
     """Returns the last value of the counter."""
     client = cluster.client(port)
@@ -99,8 +93,14 @@ def test_the_latest_release_resumes_from_the_runs_of_crashed_nodes(tmp_path, ack
         "appendonly": "yes",
         "appendfsync": fsync,
     }
-    with UnshardedCluster(tmp_path, **options) as cluster:
-        primary, (stopped, other) = cluster.wait_for_roles()
+    with MixedUnshardedCluster(tmp_path, **options) as cluster:
+        # One node keeps the latest release, because no node can return once all are upgraded.
+        stopped, (primary, other) = cluster.wait_for_roles()
+        for port in (primary, other):
+            cluster.replace_by_the_guide(port)
+        cluster.wait_for_roles()
+        cluster.fail_over_to(primary)
+        assert cluster.wait_for_roles()[0] == primary
         folders = [cluster.node_dir(port).folder for port in cluster.ports]
         until("a run on each node", lambda: increase(cluster, primary, 1) and all(map(is_in_run, folders)))
         cluster.kill(stopped)
@@ -108,8 +108,9 @@ def test_the_latest_release_resumes_from_the_runs_of_crashed_nodes(tmp_path, ack
         cluster.signal(primary, signal.SIGSTOP)
         cluster.kill(other, primary)
         assert is_in_run(cluster.node_dir(primary).folder)
-        for command in (releases.node_command(), NODE_COMMAND):
-            start_as(cluster, command, stopped, other, primary)
+        for upgraded in (set(), {*cluster.ports}):
+            cluster.upgraded = upgraded
+            cluster.restart(stopped, other, primary)
             owner, replicas = cluster.wait_for_roles()
             count += 20
             assert increase(cluster, owner, 20) == count

@@ -60,10 +60,10 @@ def make_history(cluster):
 @pytest.mark.parametrize(
     ("kind", "shape"),
     [
-        (MixedUnshardedCluster, {"cluster-secret": "s" * 16}),
         (MixedSeededCluster, {"nodes": 3, "cluster-replicas": "0"}),
+        (MixedUnshardedCluster, {"cluster-secret": "s" * 16}),
     ],
-    ids=["unsharded", "sharded"],
+    ids=["sharded", "unsharded"],
 )
 @pytest.mark.ci_cases(1)
 def test_users_and_values_survive_with_outdated_rewritten_and_edited_files(tmp_path, by_tls, kind, shape):
@@ -94,6 +94,8 @@ def test_users_and_values_survive_with_outdated_rewritten_and_edited_files(tmp_p
         cluster.replace(cluster.ports[1], upgrade=True)
         check()
         assert {config(cluster.client(port), "maxmemory-samples") for port in cluster.ports} == {"4"}
+        if kind is MixedUnshardedCluster:
+            return  # Its voters have converted their list, which the latest release cannot read.
 
         # After a return, the latest release must not take the values of a rewrite for edits.
         port = cluster.ports[1]

@@ -20,6 +20,7 @@ from starling.cluster.store.clock import Clock
 from starling.cluster.store.keyspace import Keyspace
 from starling.protocol.resp.types import LATER, NO_REPLY, OK, Reply
 from starling.protocol.resp.writer import encode
+from starling.protocol.spread import NONE_SPREAD
 from tests.support.durability import options_like_redis
 from tests.support.late_replies import LateReplies
 from tests.support.local import NOW_MS, QuietHost
@@ -225,6 +226,9 @@ class EngineHarness:
             self.host,
             NOW_MS,
         )
+        if core and not is_sharded:
+            core.management.assume_spread(NONE_SPREAD)
+            self.server.set_spread(NONE_SPREAD)
         self.engine = Engine(self.server)
         self.shadow = Shadow(self.server)
         self.client = Client(self)

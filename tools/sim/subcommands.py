@@ -365,7 +365,7 @@ def growth(
     brief: Brief = False,
     as_json: Json = False,
 ) -> None:
-    """Search for lost or misplaced keys in clusters that grow and shrink.
+    """Search for lost keys in clusters that grow and shrink.
 
     Each seed founds one shard, spreads some databases over more shards during faults, and may go back. Every
     point of its archive is restored. Exits with 1 if any seed fails.

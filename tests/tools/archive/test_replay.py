@@ -13,6 +13,7 @@ from starling.protocol.resp.primitives import encode_command
 from starling.protocol.search_definitions import DEFINE, Definitions, Stamp
 from starling.testing import Cluster, Server
 from starling.tools.lib.archives.download import BASE, STREAM
+from starling.tools.lib.archives.points import Share
 from starling.tools.lib.archives.replay import restore_files
 from starling.tools.lib.archives.temporary_node import replayed
 from starling.tools.lib.bulk.reading.inputs import Inputs
@@ -142,5 +143,5 @@ def test_the_newest_definitions_count_if_the_owner_of_slot_0_has_older_ones(tmp_
         requests = [[b"FT.CREATE", name, b"SCHEMA", b"t", b"TAG"]]
         defining = (DEFINE, Definitions(requests, Stamp(1, slot + 1, (b"id",))).encoded)
         shard = downloaded(tmp_path, name.decode(), defining)
-        shares.append(SimpleNamespace(shard=shard, slots=frozenset([slot]), arriving={}))
+        shares.append(Share(shard, frozenset([slot])))
     assert [each[1] for each in Inputs(restore_files(shares, tmp_path), 0).index_requests()] == [b"new"]

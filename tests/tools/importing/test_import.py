@@ -149,7 +149,7 @@ def test_unfit_sides_are_refused(old, launch, target, starling):
     replica, primary = launch(REDIS_7_0, config=""), target.admin()
     replica.replicate(old)
     assert "import its primary" in starling("import", replica.address, target.address, "--yes", code=1)
-    assert "unsharded" in starling("import", old.address, replica.address, "--yes", code=1)
+    assert "not the cluster port" in starling("import", old.address, replica.address, "--yes", code=1)
     assert "--yes" in starling("import", old.address, target.address, code=1)
     hosted = launch(REDIS_7_0, config='rename-command REPLICAOF ""')
     for flags in ([], ["--rehearse"]):
@@ -385,9 +385,7 @@ def test_the_ports_for_applications_are_explained(old, target, starling):
     standalone, sentinel = (
         f"{HOST}:{config(primary, name)}" for name in ("standalone-port", "sentinel-port")
     )
-    assert f"such as the primary's, {primary.address[1]}" in starling(
-        "import", old.address, standalone, code=1
-    )
+    assert f"such as {primary.address[1]}" in starling("import", old.address, standalone, code=1)
     for args in (("import", old.address), ("status",), ("check",)):
         assert f"{sentinel} is a Sentinel port" in starling(*args, sentinel, code=1)
 

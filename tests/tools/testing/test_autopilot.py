@@ -56,8 +56,8 @@ def test_a_scenario_scales_under_faults_and_reset_restores_the_shape(cluster):
 def test_nodes_join_as_spares_and_leave_by_a_drain(cluster):
     with pytest.raises(ValueError, match="assigns roles itself"):
         cluster.add_node(cluster.primaries()[0])
-    with pytest.raises(AdminError, match="3"):
-        cluster.autopilot.scale(2)
+    with pytest.raises(AdminError, match="(?i)shards"):
+        cluster.autopilot.scale(0)
     assert cluster.add_node() in cluster.autopilot.spares()
     cluster.client().set("a", "kept")
     cluster.remove_node(cluster.primary_of("a"))

@@ -133,7 +133,7 @@ def test_the_tools_explain_a_standalone_port_and_back_up_through_it(cluster, tmp
     where = f"127.0.0.1:{replica.standalone_port}"
     for subcommand in (["status"], ["check"], ["dashboard", "--port", "0"]):
         assert main([*subcommand, where]) == 1
-        assert f"use a node's `port`, such as the primary's, {primary.port}" in capsys.readouterr().err
+        assert f"use a node's `port`, such as {primary.port}" in capsys.readouterr().err
     client = cluster.client(db=3)
     client.mset({"a": 1, "b": 2})
     assert main(["backup", where, str(tmp_path / "backup")]) == 0
