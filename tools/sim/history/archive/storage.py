@@ -6,7 +6,7 @@ import errno
 import itertools
 from collections.abc import Callable, Iterator
 from functools import partial
-from typing import BinaryIO
+from typing import BinaryIO, NoReturn
 
 from starling.tools.lib.storage.interface import Entry
 from starling.tools.sim.history.state import RunState
@@ -69,7 +69,7 @@ class Remote:
         self._begin()
         if LOSING_ANSWERS in self._storage.conditions and self._random.random() < 0.3:
             self._state.later(self._random.uniform(0, 1000), partial(self._store_late, name, content.read()))
-            raise TimeoutError("the upload timed out")
+            self._fail(TimeoutError("the upload timed out"))
         self._storage.create(name, content)
         self._end()
 
@@ -94,9 +94,12 @@ class Remote:
         conditions, rng = self._storage.conditions, self._random
         self._sleep(rng.uniform(0, 0.6) if SLOW in conditions else rng.choice((0, 0, 0.003, 0.015)))
         if FAILING in conditions and rng.random() < 0.8:
-            self._storage.has_failed = True
-            raise OSError(errno.ENOSPC if rng.random() < 0.3 else errno.EIO, "the request failed")
+            self._fail(OSError(errno.ENOSPC if rng.random() < 0.3 else errno.EIO, "the request failed"))
 
     def _end(self) -> None:
         if LOSING_ANSWERS in self._storage.conditions and self._random.random() < 0.5:
-            raise ConnectionResetError("the answer was lost")
+            self._fail(ConnectionResetError("the answer was lost"))
+
+    def _fail(self, error: OSError) -> NoReturn:
+        self._storage.has_failed = True
+        raise error
