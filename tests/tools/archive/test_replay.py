@@ -11,6 +11,7 @@ import redis
 from starling.protocol.archiving import NodeState
 from starling.protocol.resp.primitives import encode_command
 from starling.protocol.search_definitions import DEFINE, Definitions, Stamp
+from starling.protocol.spread import ALL_SPREAD
 from starling.testing import Cluster, Server
 from starling.tools.lib.archives.download import BASE, STREAM
 from starling.tools.lib.archives.points import Share
@@ -95,7 +96,7 @@ def downloaded(folder, stream, *commands, **settings):
     write_rdb(aof / BASE)
     (aof / STREAM).write_bytes(b"".join(encode_command(to_argv(each)) for each in commands))
     state = NodeState(True, "", 0, settings={name.replace("_", "-"): each for name, each in settings.items()})
-    return SimpleNamespace(stream=stream, address="a:1", state=state, read_ms=0)
+    return SimpleNamespace(stream=stream, address="a:1", state=state, read_ms=0, spread=ALL_SPREAD)
 
 
 def digest(folder, *commands, **settings):
