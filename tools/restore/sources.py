@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Iterator
 from contextlib import ExitStack, closing, contextmanager
 from typing import NamedTuple
@@ -84,8 +85,9 @@ def _check_backup(inputs: Inputs, survivors: Survivors) -> None:
 
 def _nothing_lost(address: Address, archive: Location | None) -> str:
     text = "no shard is lost: a running primary owns each slot"
-    if archive is None:
-        command = f"starling restore {show(address)} BACKUP --slots RANGES --skip-existing"
-        return f"{text}. If `starling fix` has given slots up, `{command}` adds their keys"
-    losses = given_up(open_catalog(archive))
-    return f"{text}. But {losses[-1].describe(show(address), archive)}" if losses else text
+    if archive is not None and (losses := given_up(open_catalog(archive))):
+        return f"{text}. But {losses[-1].describe(show(address), archive)}"
+    # An archiver that was down has not seen the loss.
+    source = "BACKUP" if archive is None else f"{shlex.quote(str(archive))} --at TIME"
+    command = f"starling restore {show(address)} {source} --slots RANGES --skip-existing"
+    return f"{text}. If `starling fix` has given slots up, `{command}` adds their keys"
