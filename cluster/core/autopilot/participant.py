@@ -227,7 +227,7 @@ class Participant:
         self._management.set_released(is_released=True)
         # A new shard id keeps other nodes from taking this node for its primary's successor.
         self._roles.become_spare(make_node_id(self._env.rng))
-        self._outbox.emit(DeleteData())
+        self._outbox.emit(DeleteData(primary is None or not (primary.owned or primary.is_replica)))
         self._end("")
 
     def _check_approval(self, step: Step) -> None:

@@ -55,7 +55,12 @@ class CancelMove:
 
 @value
 class DeleteData:
-    """This node has left its shard. Delete its keys, and make sure that its files cannot restore them."""
+    """This node has left its shard. Delete its keys, and make sure that its files cannot restore them.
+
+    - `may_be_last_copy`: the shard no longer serves, so the keys are set aside first.
+    """
+
+    may_be_last_copy: bool
 
 
 @value

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 from itertools import count
 
 from starling.cluster.core.core import Core
@@ -21,6 +22,7 @@ from starling.cluster.node.autopilot.usage import UsageMeter
 from starling.cluster.node.lifecycle.shutdown import Shutdown
 from starling.cluster.node.migration.atomic.manager import Migrations
 from starling.cluster.node.persistence.parts import Persistence
+from starling.cluster.node.persistence.snapshots.set_aside import RETRY_MS
 from starling.cluster.node.runtime.background import Background
 from starling.cluster.node.standalone.departures import Departures
 from starling.cluster.node.world import World
@@ -50,6 +52,7 @@ class AutopilotHost:
         self._engine = engine
         self._data_set = persistence.data_set
         self._aof_rewriter = persistence.aof_rewriter
+        self._set_aside = persistence.set_aside
         self._migrations = migrations
         self._shutdown = shutdown
         self._departures = departures
@@ -74,20 +77,30 @@ class AutopilotHost:
             case CancelMove():
                 self._mover.cancel(effect.number)
             case DeleteData():
-                self._engine.when_idle(self.delete_obsolete_data)
+                self._engine.when_idle(partial(self.delete_obsolete_data, saves=effect.may_be_last_copy))
             case ChangeAnswered():
                 self._waiting.pop(effect.request_id)(effect.error, effect.revision)
 
-    def delete_obsolete_data(self) -> None:
+    def delete_obsolete_data(self, *, saves: bool = True) -> None:
         """Deletes the keys if this node has been released from its shard. Also called at startup, because the
-        node may have stopped before its files were emptied.
+        node may have stopped before its keys were set aside, or its files emptied.
         """
         if not self._core.management.saved.is_released:
+            return
+        if saves:
+            self._set_aside.save("its shard was given up", self._delete_saved)
             return
         self._server.drop_all_keys()
         self._data_set.discard()
         if self._server.options.appendonly:
             self._aof_rewriter.schedule()  # Only a rewrite frees the disk space.
+
+    def _delete_saved(self, failure: str) -> None:
+        if failure:
+            retry = partial(self._engine.when_idle, self.delete_obsolete_data)
+            self._world.call_at(self._world.now_ms() + RETRY_MS, retry)
+        else:
+            self.delete_obsolete_data(saves=False)
 
     def tick(self) -> None:
         """Measures the node and passes its status to the core. Called by the cron."""

@@ -11,7 +11,7 @@ from itertools import product
 
 from starling.cluster.core.server_reports import KeysLoaded
 from starling.cluster.engine.engine import Engine
-from starling.cluster.node.persistence.snapshots.set_aside import SetAsideSnapshots
+from starling.cluster.node.persistence.snapshots.set_aside import RETRY_MS, SetAsideSnapshots
 from starling.cluster.node.runtime.log import Log
 from starling.cluster.node.world import Timer, World
 from starling.cluster.server.migration.slot_keys import slot_counter, used_databases
@@ -30,7 +30,6 @@ could delete their keys before the tool has migrated them.
 """
 
 _DROP_BATCH = 128
-_RETRY_MS = 10_000
 _REASSIGNED = "its slots were reassigned without their keys"
 
 
@@ -125,7 +124,7 @@ class StrayKeys:
 
     def _drop_home(self, failure: str) -> None:
         if failure:
-            self._later(self._save_home, _RETRY_MS)
+            self._later(self._save_home, RETRY_MS)
             return
         self._leaves_home = False
         for each in self._home_strays():
@@ -165,7 +164,7 @@ class StrayKeys:
         core = self._server.core
         assert core is not None
         if failure:
-            self._drop_later(slots, _RETRY_MS)
+            self._drop_later(slots, RETRY_MS)
             return
         strays = self._strays(slots)
         self._delete([slot for slot in strays if slot not in core.importing], self._server.spread_databases())

@@ -25,6 +25,9 @@ from starling.protocol.values import component
 SNAPSHOTS_MAX = 3
 """A further snapshot replaces the oldest. Waiting for an administrator would cost a shard a replica."""
 
+RETRY_MS = 10_000
+"""How long a node that could not save its keys waits before it tries again."""
+
 Done = Callable[[str], None]
 """Receives "" once the keys may be destroyed, or else why they could not be saved."""
 

@@ -13,6 +13,7 @@ from starling.protocol.resp.types import ErrorReply
 from starling.protocol.spread import UNDATED
 from starling.tools.lib.histories.recording import tag_of
 from starling.tools.sim.nodes.cluster import PORT
+from tests.cluster.node.simulated import hold_children
 from tests.cluster.node.standalone.clients import Client
 from tests.cluster.node.standalone.routing.cluster import ask, replica_of, scan
 from tests.cluster.node.standalone.routing.grown import Growing
@@ -297,6 +298,37 @@ def test_a_home_shard_that_was_given_up_deletes_its_whole_databases_only_after_s
     assert (is_saved, stored(old, 0)) == ((True, []) if appendonly == "yes" else (False, KEYS))
     assert (tag_of(0).encode() in stored(old, 1)) == (appendonly == "no")
     assert old.node.core.importing and 0 not in old.node.core.importing
+
+
+@pytest.mark.parametrize("trouble", ["none", "no memory", "restart"])
+def test_a_given_up_replica_that_returns_alone_saves_its_keys_before_it_becomes_a_spare(trouble):
+    cluster = filled(appendonly="yes", appendfsync="always", rdbcompression="no").grow()
+    old, heir = cluster.shards[:2]
+    replica = replica_of(cluster, old)
+    assert ask(cluster.plain(), "SET precious 1") == [b"OK"]
+    slots = ",".join(f"{first}-{last}" for first, last in slotset.to_ranges(old.node.core.me.owned))
+    cluster.run(1000)
+    for host in (old, replica):
+        host.crash()
+    cluster.run(5000)
+    client = Client(cluster, heir, PORT)
+    assert client.call("CLUSTER", "SETSLOT", slots, "NODE", heir.node_id) == b"OK"
+    assert client.call("CLUSTER", "BUMPEPOCH")
+    cluster.run(3000)
+    replica.start()
+    if trouble == "no memory":
+        replica.world.errors.fail("ENOMEM", ["fork_save"], times=1)
+    elif trouble == "restart":
+        hold_children(replica)
+    cluster.until(lambda: replica.node.core.management.saved.is_released, 60_000)
+    if trouble == "restart":
+        cluster.run(500)
+        replica.crash()
+        replica.start()
+    cluster.until(lambda: not (replica.node.server.loading or stored(replica, 0)), 60_000)
+    assert any(
+        name.startswith("set-aside") and b"precious" in data for name, data in replica.disk.contents.items()
+    )
 
 
 def test_a_connection_from_before_a_shrink_counts_the_new_subscribers():
