@@ -111,6 +111,9 @@ class Roles:
         self.abandon_failover()
         self._members.set_primary(me, None)
         me.shard_id, me.is_loading = shard_id, False
+        if (record := self._votes.records.get(me.node_id)) is not None:
+            # A restarted replica has its primary's epoch, and voters refuse a record below our earlier one.
+            self._epochs.set_config_epoch(max(me.config_epoch, record.config_epoch))
         self._local_copy.leave_shard()
         self._outbox.save(durable=True)
         self._announcer.claim()

@@ -1,6 +1,7 @@
 """Tests for whole databases beside spread ones, and for the growth that leads there."""
 
 from dataclasses import replace
+from functools import partial
 
 import pytest
 
@@ -349,3 +350,14 @@ def test_the_home_slot_can_be_reassigned_when_the_home_shard_took_the_majority_w
     heir = cluster.shards[1]
     assert not heir.node.core.owners[0].failed
     assert Client(cluster, heir, PORT).call("CLUSTER", "SETSLOT", 0, "NODE", heir.node_id) == b"OK"
+
+
+def test_a_former_primary_founds_a_shard_although_a_restart_has_lowered_its_epoch():
+    cluster = filled().grow()
+    shape = partial(cluster.home.call, "CLUSTER", "SHAPE", "SET", "SHARDS")
+    assert shape("1", "REPLICAS", "5") == b"OK"
+    cluster.until(lambda: cluster.layout() == [5] and cluster.is_stable(), 60_000)
+    for host in cluster.shards[1:]:
+        host.node.core.me.config_epoch = 1  # nodes.conf lists a replica with the epoch of its primary.
+    assert shape("6", "REPLICAS", "0", "SPREAD", "1") == b"OK"
+    cluster.until(lambda: cluster.layout() == [0] * 6, 60_000)
