@@ -7,7 +7,7 @@ from starling.protocol.keyslot cimport key_slot
 
 cdef int _SEVERAL_SLOTS
 cdef str _CROSS_SLOT, _MULTI_SET, _SPLIT
-cdef frozenset _SPLITTABLE, _SCRIPT_CALLS, _WITH_SOURCE
+cdef frozenset _SPLITTABLE
 
 
 cpdef str slots_kind(CommandEntry entry)

@@ -17,8 +17,6 @@ from starling.cluster.spec import shard_limits as limits
 from starling.cluster.spec.shard_limits import CROSS_SLOT, MULTI_SET, SPLIT, SPLITTABLE
 from starling.protocol.keyslot import key_slot
 
-_WITH_SOURCE = frozenset(("eval", "eval_ro"))
-_SCRIPT_CALLS = _WITH_SOURCE | {"evalsha", "evalsha_ro", "fcall", "fcall_ro"}
 _SEVERAL_SLOTS = SEVERAL_SLOTS
 _CROSS_SLOT, _MULTI_SET, _SPLIT, _SPLITTABLE = CROSS_SLOT, MULTI_SET, SPLIT, SPLITTABLE
 """C constants in the compiled build."""
@@ -68,7 +66,7 @@ def log_slots(server: Server, session: Session, entry: CommandEntry, argv: list[
     if kind is _CROSS_SLOT:
         if entry.slot(argv) != _SEVERAL_SLOTS or entry.name == "sunsubscribe":
             return
-        if entry.name in _SCRIPT_CALLS:
+        if entry.runs_scripts:
             script = _script_name(server, entry.name, argv[1])
     if not server.shard_log.count(kind, entry.name, session.database, script):
         server.shard_log.add(kind, entry.name, session, _in_two_slots(entry.keys(argv)), script)
@@ -76,7 +74,7 @@ def log_slots(server: Server, session: Session, entry: CommandEntry, argv: list[
 
 def _script_name(server: Server, command: str, argument: bytes) -> bytes:
     """Returns a script's SHA1, or a function's name."""
-    if command not in _WITH_SOURCE:
+    if command not in ("eval", "eval_ro"):
         return argument[:TEXT_BYTES_MAX]
     cached = server.scripting.scripts.find_by_source(argument)
     return sha1(argument).hexdigest().encode() if cached is None else cached.name
