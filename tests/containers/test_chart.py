@@ -231,11 +231,11 @@ def test_a_release_for_cluster_clients_can_have_fewer_than_three_shards(render, 
 
 
 @pytest.mark.parametrize("kind", ["Job", "Check"])
-@pytest.mark.parametrize("unsharded", [True, False])
-def test_the_jobs_refuse_to_change_unsharded(render, tmp_path, capfd, kind, unsharded):
-    applied = applied_variables(render(unsharded=not unsharded))
+@pytest.mark.parametrize("is_unsharded", [True, False])
+def test_the_jobs_refuse_to_change_unsharded(render, tmp_path, capfd, kind, is_unsharded):
+    applied = applied_variables(render(unsharded=not is_unsharded))
     with pytest.raises(subprocess.CalledProcessError) as failure:
-        run_script(render(unsharded=unsharded)[kind], tmp_path, **applied)
+        run_script(render(unsharded=is_unsharded)[kind], tmp_path, **applied)
     assert (failure.value.output, "cannot change the value unsharded" in capfd.readouterr().err) == ("", True)
 
 
