@@ -156,7 +156,7 @@ def test_a_released_replica_that_crashes_before_its_files_are_emptied_comes_back
     cluster = Managed(1)
     replica = a_replica(cluster)
     assert replica.call("DBSIZE") > 0
-    monkeypatch.setattr(replica.node.cluster.autopilot, "delete_obsolete_data", lambda: None)
+    monkeypatch.setattr(replica.node.cluster.autopilot, "delete_obsolete_data", lambda **_: None)
     assert cluster.change(ChangeKind.DRAIN, node_id=replica.node.core.me.node_id) == ""
     cluster.until(lambda: not replica.node.core.me.is_replica, 30_000)
     restart(replica)

@@ -79,7 +79,7 @@ def test_a_record_that_only_the_coordinator_has_stored_is_found(monkeypatch):
 
 @pytest.mark.slow
 def test_a_released_node_that_keeps_its_keys_is_found(monkeypatch):
-    monkeypatch.setattr(AutopilotHost, "delete_obsolete_data", lambda _self: None)
+    monkeypatch.setattr(AutopilotHost, "delete_obsolete_data", lambda _self, **_: None)
     assert is_violated("clean-removal", "drain")
 
 
