@@ -28,7 +28,8 @@ def valid(port, name="default"):
         except redis.AuthenticationError:
             return False
 
-    return "".join(filter(accepts, "ABC"))
+    # A start cannot wait for the load of a node that has a password.
+    return until("the load", lambda: ["".join(filter(accepts, "ABC"))], despite=redis.BusyLoadingError)[0]
 
 
 def restart(server):
