@@ -325,11 +325,14 @@ class SyncRecords:
 
     def drop_superseded(self, *newer: SyncRecord) -> None:
         """Drops the records of the primaries that the authors of `newer` have replaced. A record stays while
-        the vote that is stored with it still applies.
+        the vote that is stored with it still applies. A primary keeps its own even without slots, because
+        voters refuse its next record unless that has a higher version.
         """
         known, by_author = self._votes.records, {each.primary_id: each for each in newer}
         by_shard = {each.shard_id: each for each in sorted(newer, key=recency) if each.shard_id}
         for old in list(known.values()):
+            if old.primary_id == self._me.node_id and not self._me.is_replica:
+                continue
             successors = filter(None, (by_shard.get(old.shard_id), *map(by_author.get, old.members)))
             if any(
                 recency(old) < recency(each) and old.vote_fence <= each.config_epoch for each in successors

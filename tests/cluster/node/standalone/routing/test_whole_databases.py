@@ -361,3 +361,17 @@ def test_a_former_primary_founds_a_shard_although_a_restart_has_lowered_its_epoc
         host.node.core.me.config_epoch = 1  # nodes.conf lists a replica with the epoch of its primary.
     assert shape("6", "REPLICAS", "0", "SPREAD", "1") == b"OK"
     cluster.until(lambda: cluster.layout() == [0] * 6, 60_000)
+
+
+def test_a_primary_without_slots_keeps_the_record_that_numbers_its_next_one():
+    cluster = Growing().grow()
+    core = cluster.shards[1].node.core
+    own = core.votes.records[core.me.node_id]
+    assert cluster.home.call("CLUSTER", "SHAPE", "SET", "SHARDS", "1") == b"OK"
+    cluster.until(lambda: not core.me.owned, 60_000)
+    assert not core.me.is_replica
+    # Its former replica was a primary of another shard before, with a greater epoch.
+    other = replace(own, primary_id=own.members[0], config_epoch=99, members=(), shard_id="other")
+    core.votes.put(own)
+    core._components.records.drop_superseded(other)
+    assert core.votes.records[core.me.node_id] == own
