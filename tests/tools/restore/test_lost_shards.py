@@ -100,7 +100,9 @@ def test_an_archive_brings_a_shard_back_despite_an_interruption_and_a_failover(
             until("the failover", lambda: receiver.admin.call("ROLE")[0] != b"master")
 
         with archiving(where, archive):
-            assert "no shard is lost" in starling(*restore, code=1)
+            refusal = starling(*restore, code=1)
+            assert "no shard is lost" in refusal
+            assert f"{archive} --at TIME --slots RANGES --skip-existing" in refusal
             for node in shard:
                 node.kill()
             await_point(archive, stale=SLOTS)

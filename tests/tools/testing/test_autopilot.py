@@ -56,7 +56,7 @@ def test_a_scenario_scales_under_faults_and_reset_restores_the_shape(cluster):
 def test_nodes_join_as_spares_and_leave_by_a_drain(cluster):
     with pytest.raises(ValueError, match="assigns roles itself"):
         cluster.add_node(cluster.primaries()[0])
-    with pytest.raises(AdminError, match=r"(?i)shards"):
+    with pytest.raises(AdminError, match="SHARDS must be from 1 to 16384"):
         cluster.autopilot.scale(0)
     assert cluster.add_node() in cluster.autopilot.spares()
     cluster.client().set("a", "kept")
