@@ -14,11 +14,11 @@ from zlib import crc32
 import pytest
 
 from tests.parity.drive import COMMANDS_WANTED, FIRST_SEED
-from tests.support.bloom_requests import KEYS, TEXT_KEY, WEIGHTS, BloomRequests
 from tests.support.frames import parse_reply
 from tests.support.local import Local
 from tests.support.oracle import Oracle
 from tests.support.peers import modules_program
+from tests.support.types.bloom import KEYS, TEXT_KEY, WEIGHTS, Requests
 
 RECORDING = Path(__file__).with_name("bloom_answers.txt")
 RECORDED_REQUESTS = 2000
@@ -26,7 +26,7 @@ RECORDED_REQUESTS = 2000
 
 def answers(raw_in, seed, count):
     """Yields each request with its reply and the payload of its key, without the RDB version and checksum."""
-    requests = BloomRequests(seed)
+    requests = Requests(seed)
     raw_in(2)("DEL", *KEYS)
     raw_in(2)("SET", TEXT_KEY, "text")
     for _ in range(count):

@@ -13,8 +13,8 @@ from tests.parity.compare import Command
 from tests.parity.drive import Family, name_of
 from tests.parity.families import families
 from tests.propagation.vocabulary import EXCLUDED, FILLS, SETTINGS, TEMPLATES, VALUES
-from tests.support.bloom_requests import BloomRequests
 from tests.support.json_requests import KEYS, JsonRequests
+from tests.support.types import GENERATORS
 
 TAG = b"{06S}"
 """Keys with this tag are in slot 0."""
@@ -50,7 +50,7 @@ class Requests:
         self._random = random
         self._tag = TAG if has_one_slot else b""
         self._json = JsonRequests(random.getrandbits(32))
-        self._bloom = BloomRequests(random.getrandbits(32))
+        self._declared = {group: each.Requests(random.getrandbits(32)) for group, each in GENERATORS.items()}
         self.focus_on("string")
 
     def focus_on(self, group: str) -> None:
@@ -70,6 +70,8 @@ class Requests:
             directive = self._random.choice(list(SETTINGS))
             return [(b"CONFIG", b"SET", directive.encode(), self.one_of(SETTINGS[directive]))]
         spec = SPECS[name]
+        if spec.group in GENERATORS:
+            return [self._from_generator(name)]
         return [(*name.upper().encode().split(b"|"), *self._arguments(spec.arguments, spec.group))]
 
     def on_data(self) -> list[Command]:
@@ -84,8 +86,6 @@ class Requests:
             return self.named(random.choice(self._favorites))
         if share > 0.55 and group == "json":
             return [self._from_json_parity() for _ in range(3)]
-        if share > 0.55 and group == "bloom":
-            return [self._from_bloom_parity()]
         if share > 0.55 and _FAMILIES[group]:
             return [self._from_family(random.choice(_FAMILIES[group]))]
         return self.named(random.choice(_BY_GROUP[group]))
@@ -123,9 +123,16 @@ class Requests:
         keys = {KEYS[0]: b"json:c", KEYS[1]: b"json:d", b"{j}text": b"string:a"}
         return tuple(self._tag + keys[arg] if arg in keys else arg for arg in self._json.request())
 
-    def _from_bloom_parity(self) -> Command:
-        name, *args = self._bloom.request()
-        return name, *(self._key() for _ in args[:1]), *args[1:]
+    def _from_generator(self, name: str) -> Command:
+        """Draws from the parity test of a declared type, and replaces the keys."""
+        spec = SPECS[name]
+        drawn = (self._declared[spec.group].request() for _ in range(10_000))
+        argv = next((list(each) for each in drawn if name_of(tuple(each)) == name), None)
+        if argv is None:
+            raise NoGenerator(name)
+        for index in spec.key_positions(argv) if spec.accepts_argc(len(argv)) else ():
+            argv[index] = self._key()
+        return tuple(argv)
 
     # Requests from the declared syntax
 

@@ -6,6 +6,8 @@ request is sent: `@ms+20` and `@s+1` by a Unix time, and the others by an addres
 
 from __future__ import annotations
 
+from tests.support.types import GENERATORS
+
 _TEXTS = "1 2 3 7 -5 1.5 0.1 a b c v '' 9223372036854775807 " + "long" * 20
 _RECORD = '{"a":[1,[2,3],{"a":[4],"n":0.1}],"ab":true,"n":2,"s":"x","o":{"n":7,"s":"é","t":false}}'
 _RECORDS = ",".join([_RECORD] * 14)
@@ -183,7 +185,7 @@ FILLS = {
     "stream": "XGROUP CREATE <key> g 0 MKSTREAM; XADD <key> 1-* f v; XADD <key> 1-* f v; XADD <key> 2-* f v;"
     " XREADGROUP GROUP g <consumer> COUNT 2 STREAMS <key> >",
     "json": "JSON.SET <key> $ <document>; JSON.SET <key> $ <document> NX",
-    "bloom": "BF.INSERT <key> CAPACITY 2 ITEMS <item> <item> <item>",
+    **{group: each.FILL for group, each in GENERATORS.items()},
     "suggestion": "FT.SUGADD <key> <suggestion:string> 1; FT.SUGADD <key> <suggestion:string> -1 INCR",
 }
 """For each command group that has a data type, requests that give its other commands something to work on."""

@@ -21,7 +21,6 @@ from starling.tools.bench.workloads.defaults import (
 from starling.tools.bench.workloads.deployed import deployed_ids, run_deployed
 from starling.tools.bench.workloads.documents import document_ids, run_documents
 from starling.tools.bench.workloads.empty import empty_ids, run_empty
-from starling.tools.bench.workloads.filters import filter_ids, run_filters
 from starling.tools.bench.workloads.flatness import flatness_ids, growth_ids, run_flatness, run_growth
 from starling.tools.bench.workloads.instructions import instruction_ids, run_instructions
 from starling.tools.bench.workloads.large import large_ids, run_large
@@ -31,6 +30,7 @@ from starling.tools.bench.workloads.production import production_ids, run_produc
 from starling.tools.bench.workloads.search import run_search, search_ids
 from starling.tools.bench.workloads.shapes import run_shapes, shapes
 from starling.tools.bench.workloads.sharded_search import run_sharded_search, sharded_search_ids
+from starling.tools.bench.workloads.types import TYPES
 from starling.tools.bench.workloads.waits import run_waits, wait_ids
 
 WORKLOADS = {
@@ -50,7 +50,7 @@ WORKLOADS = {
     "empty": Section("An empty node", run_empty),
     # These run only if they are named. They need a Redis with modules, several gigabytes, or Valgrind.
     "json": Section("JSON documents", run_documents, is_optional=True),
-    "bloom": Section("Bloom filters", run_filters, is_optional=True),
+    **{name: Section(each.TITLE, each.run, is_optional=True) for name, each in TYPES.items()},
     "search": Section("Search", run_search, is_optional=True),
     "sharded-search": Section("Search across shards", run_sharded_search, is_optional=True),
     "flat": Section("Growth of the cost per item with the size of the data", run_flatness, is_optional=True),
@@ -66,5 +66,5 @@ def row_ids() -> dict[str, list[str]]:
     found |= {"deployed": deployed_ids(), "production": production_ids(), "instructions": instruction_ids()}
     found |= {"growth": growth_ids(), "empty": empty_ids(), "aged": aged_ids(), "waits": wait_ids()}
     found |= {"json": document_ids(), "search": search_ids(), "sharded-search": sharded_search_ids()}
-    found["bloom"] = filter_ids()
+    found |= {name: each.ids() for name, each in TYPES.items()}
     return found | {"shapes": list(shapes(1)), "large": large_ids(1), "flat": flatness_ids()}

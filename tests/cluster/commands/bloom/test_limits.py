@@ -9,7 +9,7 @@ from starling.cluster.server.memory_accounting import Allocated
 from starling.cluster.session.session import Kind
 from starling.cluster.store.bloom.layout import HEADER, LAYER, new_layer
 from starling.protocol.resp.types import OK, ErrorReply
-from tests.support.bloom_requests import payload
+from tests.support.types.bloom import payload
 
 pytestmark = pytest.mark.both_builds
 

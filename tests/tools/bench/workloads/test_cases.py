@@ -22,11 +22,11 @@ from starling.tools.bench.workloads.commands import COMMANDS, SCRIPTS
 from starling.tools.bench.workloads.connections import Chunk, RejectedError
 from starling.tools.bench.workloads.cpu import batches_of, prepared
 from starling.tools.bench.workloads.documents import CASES as DOCUMENTS
-from starling.tools.bench.workloads.filters import CASES as FILTERS
 from starling.tools.bench.workloads.flat_forms import FORMS
 from starling.tools.bench.workloads.lua_library import LIBRARY
 from starling.tools.bench.workloads.mixes import MIXES
 from starling.tools.bench.workloads.targets import Target, fresh_targets, load
+from starling.tools.bench.workloads.types import TYPES
 from starling.tools.lib.client.connection import info
 from tests.parity.drive import DATA_GROUPS
 from tests.support.peers import NEWEST, peer_program
@@ -46,6 +46,7 @@ WITHOUT_A_ROW = {
 }
 NEWER_THAN_THE_PEERS = {"lmovem", "blmovem", "sunioncard", "sdiffcard"}
 NEWER_THAN_THE_PEERS |= {"ft.sugadd", "ft.sugget", "ft.suglen", "ft.sugdel"}  # The peers have no modules.
+DECLARED = [case for each in TYPES.values() for case in each.CASES]
 LENGTH = {b"hash": "HLEN", b"list": "LLEN", b"set": "SCARD", b"zset": "ZCARD"}
 LENGTH[b"stream"] = "XLEN"
 
@@ -59,12 +60,12 @@ def spec_of(case: Case) -> CommandSpec:
 def test_every_data_command_has_a_row() -> None:
     specs = [each for spec in SPECS.values() for each in (spec, *spec.subcommands.values()) if each.handler]
     data = {spec.name for spec in specs if spec.group in KEY_GROUPS or spec.key_specs}
-    missing = data - {spec_of(case).name for case in (*COMMANDS, *DOCUMENTS, *FILTERS)}
+    missing = data - {spec_of(case).name for case in (*COMMANDS, *DOCUMENTS, *DECLARED)}
     assert {name for name in missing if not name.endswith("|help")} == set(WITHOUT_A_ROW)
 
 
 def test_rows_send_the_command_that_they_are_named_after() -> None:
-    for case in (*COMMANDS, *DOCUMENTS, *FILTERS):
+    for case in (*COMMANDS, *DOCUMENTS, *DECLARED):
         name = spec_of(case).name.upper().replace("|", " ")
         assert any(f"{each.strip()} ".startswith(f"{name} ") for each in case.request.split(";")), case.id
 
@@ -168,7 +169,7 @@ def test_every_row_works_and_leaves_the_data_steady(node: Target) -> None:
 
 
 def test_every_module_row_works_and_leaves_the_data_steady(node: Target) -> None:
-    cases = *DOCUMENTS, *FILTERS
+    cases = *DOCUMENTS, *DECLARED
     assert {case.id: text for case in cases if (text := problem(shrunk(case), node))} == {}
 
 

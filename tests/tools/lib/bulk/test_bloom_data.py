@@ -10,10 +10,10 @@ import pytest
 from starling.testing import Cluster
 from starling.tools.check_files.rdb import check_rdb
 from starling.tools.lib.client.connection import Client
-from tests.support.bloom_requests import BloomRequests, early_payload
 from tests.support.documents import MODULE
 from tests.support.documents import launch_with_json as launch_with_module
 from tests.support.server_process import STARLING
+from tests.support.types.bloom import Requests, early_payload
 from tests.support.waiting import repeating
 from tests.tools.importing.conftest import before  # noqa: F401 - a fixture
 from tests.tools.importing.sides import Side
@@ -72,7 +72,7 @@ def test_files_payloads_and_replication(launch, writer, reader):
     source.ok("MIGRATE", "127.0.0.1", target.port, "", 0, 30_000, "COPY", "KEYS", *wanted)
     assert filters(target) == wanted
     target.replicate(source)
-    requests = BloomRequests(1)
+    requests = Requests(1)
     for _ in range(1000):
         source.do(*requests.request())
     source.do("BF.ADD", "full", "b")

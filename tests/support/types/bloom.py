@@ -14,6 +14,7 @@ WEIGHTS = {
     "CARD": 2, "INFO": 4, "DEBUG": 2, "SCANDUMP": 3, "LOADCHUNK": 3,
 }  # fmt: skip
 _BAD_NUMBERS = "0 -1 x 1.5 '' +1 1 inf nan 9223372036854775808"
+FILL = "BF.INSERT <key> CAPACITY 2 ITEMS <item> <item> <item>"
 
 
 def payload(version, fields):
@@ -36,7 +37,7 @@ def early_payload(version, capacity, error_rate, flags):
     return payload(version, [*header, *numbers, bytes(size), 0])
 
 
-class BloomRequests(Random):
+class Requests(Random):
     def one_of(self, values):
         return self.choice(values.split()).strip("'").encode()
 

@@ -14,6 +14,8 @@ from starling.tools.bench.workloads.cpu import run_cases
 from starling.tools.bench.workloads.datasets import Dataset
 from starling.tools.bench.workloads.shapes import measure_shapes
 
+TITLE = "Bloom filters"
+
 _SMALL = {"50": Dataset("bloom", 5000, 50)}
 _SIZES = _SMALL | {"50k": Dataset("bloom", 10, 50_000)}
 _TEN = repeated("$fresh", 10)
@@ -43,11 +45,11 @@ CASES = [
 _SHAPES = {f"bf.memory:{name}": data for name, data in _SIZES.items()}
 
 
-def filter_ids() -> list[str]:
+def ids() -> list[str]:
     return [*(case.id for case in CASES), *_SHAPES]
 
 
-def run_filters(plan: Plan) -> Rows:
+def run(plan: Plan) -> Rows:
     """Measures the selected rows. Those of memory have five times `plan.keys` items."""
     plan = replace(plan, programs=with_modules_server(plan.programs))
     yield from run_cases(plan, CASES)
