@@ -127,10 +127,10 @@ static PyObject *starling_find_global(starling_Global *cached, PyObject *globals
 module's dict. This keeps the last result at each place until a global of any compiled module changes.
 """
 
+DECLARED_TYPES = ("arrays", "bloom", "cms", "cuckoo", "json", "tdigest", "timeseries", "topk")
 FULLY_OPTIMIZED = (
     *CYTHON,
-    "starling.cluster.commands.bloom.",
-    "starling.cluster.commands.json.",
+    *(f"starling.cluster.{layer}.{name}." for layer in ("commands", "store") for name in DECLARED_TYPES),
     "starling.cluster.durability.",
     "starling.cluster.engine.",
     "starling.cluster.node.",
@@ -145,8 +145,6 @@ FULLY_OPTIMIZED = (
     "starling.cluster.server.context",
     "starling.cluster.server.stored_writes",
     "starling.cluster.spec.command",
-    "starling.cluster.store.bloom.",
-    "starling.cluster.store.json.",
     "starling.cluster.store.keyspace",
     "starling.cluster.store.random_keys",
     "starling.cluster.store.scan",

@@ -7,6 +7,7 @@ lowest layer because the RDB code, the store, ACLs and the tools all read them. 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from importlib import import_module
 from typing import Any, NamedTuple, Protocol
 
 from starling.protocol.rdb import codes
@@ -25,20 +26,30 @@ class Mover(Protocol):
         """Whether this step has done enough work."""
 
 
-class ValueType(NamedTuple):
-    """A declaration. Each function but `load` takes a value as its first argument."""
+class KnownType(NamedTuple):
+    """What a node knows of a type without loading its code."""
 
     name: bytes
-    """The reply to TYPE, and the module type in RDB files. It has nine characters."""
-    rdb_version: int
-    """The encoding version of what `save` returns."""
-    readable_versions: tuple[int, ...]
+    """The reply to TYPE, and the module type in RDB files. A module type's name has nine characters."""
+    source: str
+    """The Python module that calls declare() for it."""
     category: str
     """The group of its commands, and their ACL category."""
     command: str
     """A command by which the tools recognize a server that has the type."""
     events: Sequence[bytes]
-    """Its keyspace events, which have the class `d`."""
+    event_class: str = "d"
+    """The letter of its keyspace events in `notify-keyspace-events`."""
+
+
+class ValueType(NamedTuple):
+    """A declaration. Each function but `load` takes a value as its first argument."""
+
+    name: bytes
+    """That of its KnownType."""
+    rdb_version: int
+    """The encoding version of what `save` returns."""
+    readable_versions: tuple[int, ...]
     load: Callable[[int, list[Field]], DeclaredValue]
     """Builds a value from an encoding version and untrusted module data, or raises CorruptPayload."""
     save: Callable[[Any], Iterable[SavedField]]
@@ -105,21 +116,30 @@ class DeclaredValue:
         return write_fields(writer, declared.save(self))
 
 
+KNOWN: dict[bytes, KnownType] = {}
+"""All types by name. Each has a package in cluster/store/, which calls announce() when it is imported."""
 DECLARED: dict[type, ValueType] = {}
-"""The declarations, by the class of their values. cluster/store/values/types.py imports them all."""
+"""The declarations of the types that have been loaded, by the class of their values."""
+_BY_NAME: dict[str, ValueType] = {}
+
+
+def announce(known: KnownType) -> None:
+    KNOWN[known.name] = known
 
 
 def declare(kind: type[DeclaredValue], declared: ValueType) -> None:
-    DECLARED[kind] = declared
+    DECLARED[kind] = _BY_NAME[declared.name.decode()] = declared
 
 
 def declared_type(name: str, version: int | None = None) -> ValueType | None:
-    """Finds a type by its name in an RDB file, unless it cannot read the given encoding version."""
-    for each in DECLARED.values():
-        if each.name == name.encode() and (version is None or version in each.readable_versions):
-            return each
-    return None
+    """Loads a type by its name in an RDB file, unless it cannot read the given encoding version."""
+    if (known := KNOWN.get(name.encode())) is None:
+        return None
+    if name not in _BY_NAME:
+        import_module(known.source)
+    declared = _BY_NAME[name]
+    return declared if version is None or version in declared.readable_versions else None
 
 
 def declared_categories() -> list[str]:
-    return [each.category for each in DECLARED.values()]
+    return [each.category for each in KNOWN.values()]

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from sys import intern
+from types import MethodType
 
 from starling.cluster.commands import BUILT_IN
 from starling.cluster.engine.propagate import ALL, REPLICAS
 from starling.cluster.server.statistics import Statistics
 from starling.cluster.session.session import NO_KEYS, SEVERAL_SLOTS, Session
 from starling.cluster.spec.command import COMMANDS, CommandSpec, CommandStats, Handler
+from starling.cluster.spec.deferred import DeferredHandler
 from starling.cluster.spec.shard_limits import IN_TRANSACTIONS, LOGGED
 from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.fast_reader import intern_name
@@ -65,6 +67,13 @@ def apply_renames(renamed: tuple[tuple[str, ...], ...]) -> dict[bytes, CommandSp
         if new:
             specs[new] = spec
     return specs
+
+
+def _load_and_call(entry: CommandEntry, *args: object) -> object:
+    """Handles the first call of a deferred command. Later calls go straight to its handler."""
+    assert isinstance(entry.spec.handler, DeferredHandler)
+    entry.handler = entry.spec.handler.load()
+    return entry.handler(*args)
 
 
 class CommandEntry:
@@ -161,7 +170,9 @@ class CommandEntry:
         self.subcommands: dict[bytes, CommandEntry] = {}
         self.hot_subcommands: dict[bytes, CommandEntry] = {}
         """The subcommands that may take the fast path, by their uppercase and lowercase names."""
-        if spec.handler is not None:
+        if isinstance(spec.handler, DeferredHandler):
+            self.handler = MethodType(_load_and_call, self)
+        elif spec.handler is not None:
             self.handler = spec.handler
 
     def _find_counted_keys(self) -> None:

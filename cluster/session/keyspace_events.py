@@ -12,7 +12,7 @@ from typing import Final
 
 from starling.cluster.session.pubsub import PubSub
 from starling.protocol.glob import can_match_prefix, matcher
-from starling.protocol.value_types import DECLARED
+from starling.protocol.value_types import KNOWN
 
 _NAMES: Final = {
     "g": "del expire persist rename_from rename_to move_from move_to copy_to restore",
@@ -33,7 +33,6 @@ _NAMES: Final = {
 }
 CLASSES: Final = {event.encode(): letter for letter, names in _NAMES.items() for event in names.split()}
 """Maps each of Redis's own events to its class letter in `notify-keyspace-events`."""
-_MODULE: Final = "d"
 _PREFIX: Final = b"__key"
 _KEYEVENT: Final = b"__keyevent@%d__:%b"
 _CHANNEL: Final = re.compile(rb"__key(space|event)@(0|[1-9][0-9]{0,9})__:")
@@ -44,7 +43,13 @@ ALL: Final = "g$lshzxetd"
 
 def event_classes() -> dict[bytes, str]:
     """Returns CLASSES with the events of declared types."""
-    return CLASSES | {event: _MODULE for each in DECLARED.values() for event in each.events}
+    return CLASSES | {event: each.event_class for each in KNOWN.values() for event in each.events}
+
+
+@lru_cache(maxsize=256)
+def _declared_class(event: bytes) -> str:
+    """The events of custom commands have the class of modules."""
+    return event_classes().get(event, "d")
 
 
 class KeyspaceEvents:
@@ -93,7 +98,7 @@ class KeyspaceEvents:
         wanted = self.wanted
         if not wanted or (self.divert is None and not self._pubsub.has_subscribers()):
             return
-        if CLASSES.get(event, _MODULE) not in wanted:
+        if (CLASSES.get(event) or _declared_class(event)) not in wanted:
             return
         if self.divert is not None:
             self.divert(database, event, key)

@@ -45,7 +45,7 @@ def _value(value: object, now_ms: int) -> object:
         # As in Redis, PFCOUNT caches its result in a HyperLogLog's header even on a replica.
         return bytes(value[:8] + value[16:] if is_sketch(value) else value)
     if isinstance(value, DeclaredValue):
-        return {value.value_type().category: value.value_type().digest(value)}
+        return {value.value_type().name: value.value_type().digest(value)}
     if isinstance(value, Set):
         return set(value)
     if isinstance(value, Hash):

@@ -1,22 +1,15 @@
-"""What the BF commands share: their declaration, and the lookup and creation of a filter."""
+"""What the BF commands share: the lookup and creation of a filter."""
 
 from __future__ import annotations
 
-from functools import partial
-
 from starling.cluster.commands.allocations import check_allocation
 from starling.cluster.server.context import Context
-from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import CommandError
 from starling.cluster.store.bloom.layout import Blueprint, allocate
 from starling.cluster.store.bloom.value_type import BloomFilter
 
 NO_MEMORY = "ERR Insufficient memory to create filter"
 NOT_FOUND = "ERR not found"
-PER_ITEM = "O(k) for each item and sub-filter, where k is the number of hashes."
-
-reading = partial(command, group="bloom", since="8.0.0", flags="READONLY FAST", keys="RO ACCESS")
-writing = partial(command, group="bloom", since="8.0.0", flags="WRITE DENYOOM", keys="RW ACCESS UPDATE")
 
 
 def existing(ctx: Context, key: bytes) -> BloomFilter:

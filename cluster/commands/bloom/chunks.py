@@ -5,7 +5,7 @@ The first chunk has the headers. The iterator that goes with another is 1 plus t
 
 from __future__ import annotations
 
-from starling.cluster.commands.bloom.access import NOT_FOUND, existing, reading, store_empty, writing
+from starling.cluster.commands.bloom.access import NOT_FOUND, existing, store_empty
 from starling.cluster.commands.tokens import int64
 from starling.cluster.server.context import Context
 from starling.cluster.spec.errors import CommandError
@@ -15,18 +15,13 @@ from starling.protocol.resp.types import OK, Reply
 
 _CHUNK_BYTES = 16 << 20
 _BAD_DATA = "ERR received bad data"
-_COMPLEXITY = "O(N) where N is the size of the chunk."
 
 
-@reading("BF.SCANDUMP", "key iterator:integer", complexity=_COMPLEXITY)
 def bf_scandump(ctx: Context, key: bytes, text: bytes) -> Reply:
-    """Returns the next chunk of a Bloom filter for BF.LOADCHUNK, with its iterator."""
     return _scan(ctx, key, text)
 
 
-@writing("BF.LOADCHUNK", "key iterator:integer data", complexity=_COMPLEXITY)
 def bf_loadchunk(ctx: Context, key: bytes, text: bytes, chunk: bytes) -> Reply:
-    """Restores a chunk of a Bloom filter that BF.SCANDUMP has returned."""
     return _load(ctx, key, text, chunk)
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from starling.cluster.commands.bloom.access import PER_ITEM, existing, reading, wrong_arity
+from starling.cluster.commands.bloom.access import existing, wrong_arity
 from starling.cluster.server.context import Context
 from starling.cluster.spec.errors import CommandError
 from starling.cluster.store.bloom.layout import HASH_64, NONSCALING, header_of, layers_of
@@ -22,33 +22,23 @@ _FILTER_BYTES, _LAYER_BYTES = 32, 64
 _LAYER_TEXT = b"bytes:%d bits:%d hashes:%d hashwidth:%d capacity:%d size:%d ratio:%g"
 
 
-@reading("BF.EXISTS", "key item", complexity=PER_ITEM)
 def bf_exists(ctx: Context, key: bytes, item: bytes) -> Reply:
-    """Returns whether an item may have been added to a Bloom filter."""
     return _exists(ctx, key, item)
 
 
-@reading("BF.MEXISTS", "key item+", complexity=PER_ITEM)
 def bf_mexists(ctx: Context, key: bytes, *items: bytes) -> Reply:
-    """Returns for each item whether it may have been added to a Bloom filter."""
     return _each_exists(ctx, key, items)
 
 
-@reading("BF.CARD", "key")
 def bf_card(ctx: Context, key: bytes) -> Reply:
-    """Returns the number of items that were new when they were added to a Bloom filter."""
     return _card(ctx, key)
 
 
-@reading("BF.INFO", "key [field={CAPACITY | SIZE | FILTERS | ITEMS | EXPANSION}]")
 def bf_info(ctx: Context, key: bytes, *args: bytes) -> Reply:
-    """Returns the capacity, size and other properties of a Bloom filter."""
     return _info(ctx, key, args)
 
 
-@reading("BF.DEBUG", "key")
 def bf_debug(ctx: Context, key: bytes) -> Reply:
-    """Describes the sub-filters of a Bloom filter."""
     return _debug(ctx, key)
 
 

@@ -9,9 +9,7 @@ from starling.cluster.commands.arguments import float64
 from starling.cluster.commands.bloom.access import (
     NO_MEMORY,
     NOT_FOUND,
-    PER_ITEM,
     store_empty,
-    writing,
     wrong_arity,
 )
 from starling.cluster.commands.tokens import int64, is_option
@@ -41,32 +39,19 @@ _FULL = ErrorReply(b"ERR non scaling filter is full")
 _NO_LAYER = ErrorReply(b"ERR problem inserting into filter")
 
 
-@writing("BF.RESERVE", "key error_rate:double capacity:integer [EXPANSION expansion:integer] [NONSCALING]")
 def bf_reserve(ctx: Context, key: bytes, error_rate: bytes, capacity: bytes, *args: bytes) -> Reply:
-    """Creates an empty Bloom filter."""
     return _reserve(ctx, key, error_rate, capacity, args)
 
 
-@writing("BF.ADD", "key item", complexity=PER_ITEM)
 def bf_add(ctx: Context, key: bytes, item: bytes) -> Reply:
-    """Adds an item to a Bloom filter, which is created if it is missing."""
     return _add_one(ctx, key, item)
 
 
-@writing("BF.MADD", "key item+", complexity=PER_ITEM)
 def bf_madd(ctx: Context, key: bytes, *items: bytes) -> Reply:
-    """Adds items to a Bloom filter, which is created if it is missing."""
     return _add_all(ctx, key, _found_or_default(ctx, key), items, 0)
 
 
-@writing(
-    "BF.INSERT",
-    "key [CAPACITY capacity:integer] [ERROR error_rate:double] [EXPANSION expansion:integer] [NOCREATE]"
-    " [NONSCALING] ITEMS item+",
-    complexity=PER_ITEM,
-)
 def bf_insert(ctx: Context, key: bytes, *args: bytes) -> Reply:
-    """Adds items to a Bloom filter. The options apply if it has to be created."""
     return _insert(ctx, key, args)
 
 

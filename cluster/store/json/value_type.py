@@ -15,8 +15,6 @@ from starling.protocol.rdb.errors import CorruptPayload
 from starling.protocol.rdb.module_data import Field
 from starling.protocol.value_types import ValueType, declare
 
-_EVENTS = b"""set mset merge del clear numincrby nummultby numpowby toggle strappend
-    arrappend arrinsert arrpop arrtrim"""
 _TOKEN = rb'(-?\d++[.e][-\de]*+)|-?\d++|"(?:[^"\\]++|\\.)*+"|[^-"\d]++'
 """Splits compact text. The group matches a double."""
 
@@ -51,9 +49,6 @@ declare(
         name=b"ReJSON-RL",
         rdb_version=3,
         readable_versions=(2, 3, 4),
-        category="json",
-        command="JSON.GET",
-        events=[b"json." + name for name in _EVENTS.split()],
         load=_load,
         save=lambda document: (document.text(),),
         copy=lambda document: Document(document.text()),

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
+from importlib import import_module
+from pkgutil import iter_modules
 from typing import TypeAlias
 
-import starling.cluster.store.bloom.value_type
-import starling.cluster.store.json.value_type
-import starling.cluster.store.suggestions.value_type  # noqa: F401 - importing these declares the types
+from starling.cluster import store
 from starling.cluster.store.values.expiring_hash import ExpiringHash
 from starling.cluster.store.values.hash import Hash
 from starling.cluster.store.values.list import List
@@ -15,7 +15,11 @@ from starling.cluster.store.values.sorted_set import SortedSet
 from starling.cluster.store.values.sparse_registers import EditableSketch
 from starling.cluster.store.values.stream import Stream
 from starling.cluster.store.values.string import FloatResult, UnsharedInteger
-from starling.protocol.value_types import DECLARED, DeclaredValue
+from starling.protocol.value_types import DECLARED, KNOWN, DeclaredValue
+
+for _package in iter_modules(store.__path__, f"{store.__name__}."):
+    if _package.ispkg:
+        import_module(_package.name)  # That of a declared type announces it.
 
 Collection: TypeAlias = Hash | List | Set | SortedSet | Stream | DeclaredValue
 Value: TypeAlias = bytes | bytearray | Collection
@@ -47,4 +51,4 @@ def type_named(lowered: bytes) -> bytes | None:
     """Returns a type's name as TYPE spells it, or None if there is no such type."""
     if lowered in TYPE_NAMES:
         return lowered
-    return {each.name.lower(): each.name for each in DECLARED.values()}.get(lowered)
+    return {name.lower(): name for name in KNOWN}.get(lowered)

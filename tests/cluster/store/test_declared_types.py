@@ -17,7 +17,15 @@ from starling.protocol.rdb.errors import UnsupportedKey
 from starling.protocol.rdb.file_reader import FileReader
 from starling.protocol.rdb.file_records import KeyRecord
 from starling.protocol.resp.types import OK
-from starling.protocol.value_types import DECLARED, DeclaredValue, ValueType, declare
+from starling.protocol.value_types import (
+    DECLARED,
+    KNOWN,
+    DeclaredValue,
+    KnownType,
+    ValueType,
+    announce,
+    declare,
+)
 from starling.tools.lib.bulk.writing import values
 from tests.cluster.store.loading import load
 from tests.support.local import Local
@@ -53,9 +61,6 @@ WORDS = ValueType(
     name=b"Toy-Words",
     rdb_version=7,
     readable_versions=(7,),
-    category="words",
-    command="WORDS.ADD",
-    events=(b"words.add",),
     load=lambda _version, fields: Words(fields[0]),
     save=lambda words: [words.text()],
     copy=lambda words: Words(words.text()),
@@ -69,6 +74,7 @@ WORDS = ValueType(
 
 @pytest.fixture
 def local():
+    announce(KnownType(WORDS.name, __name__, "words", "WORDS.ADD", (b"words.add",)))
     declare(Words, WORDS)
 
     @command("WORDS.ADD", "key text", group="words", since="8.0.0", flags="WRITE", keys="RW UPDATE")
@@ -85,7 +91,7 @@ def local():
     node.options.enable_debug_command = "yes"
     assert node.call("WORDS.ADD", "k", "one two") == OK
     yield node
-    del DECLARED[Words], COMMANDS[b"words.add"]
+    del KNOWN[WORDS.name], DECLARED[Words], COMMANDS[b"words.add"]
 
 
 def text_at(node, key=b"k"):

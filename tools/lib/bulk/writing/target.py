@@ -9,7 +9,7 @@ from contextlib import suppress
 
 from starling.protocol.rdb import versions
 from starling.protocol.rdb.records import Record
-from starling.protocol.value_types import DECLARED
+from starling.protocol.value_types import DECLARED, KNOWN
 from starling.tools.lib.client.connection import Client, ServerError, config, info, show
 from starling.tools.lib.console.units import show_bytes
 from starling.tools.lib.errors import AdminError
@@ -77,7 +77,7 @@ class Target:
         if declared is None:
             return ""
         if declared.name not in self._is_missing:
-            request = ("COMMAND", "INFO", declared.command)
+            request = ("COMMAND", "INFO", KNOWN[declared.name].command)
             replies = await_target(lambda: [each.pipeline([request])[0] for each in self.primaries()])
             self._is_missing[declared.name] = [None] in replies
         return declared.name.decode() if self._is_missing[declared.name] else ""
