@@ -31,9 +31,9 @@ BULK_BYTES_MAX = 4 * 1024**3
 FIELD_EXPIRY_CAPABILITY = b"field-ends"
 """A Starling-only REPLCONF capability: the replica can load hashes with field TTLs. Redis ignores it."""
 FEATURES_CAPABILITY = b"features:"
-"""A Starling-only REPLCONF capability, sent after that one: the replica's DATA_FEATURES follow in decimal."""
+"""A Starling-only REPLCONF capability, sent after that one: the replica's features follow in decimal."""
 DATA_FEATURES = 0b111111 << 21
-"""One bit for each kind of data that a replica can hold, numbered as the cluster bus's capabilities are."""
+"""One bit for each kind of data that a replica of 2.0 can hold, numbered as the bus's capabilities are."""
 SKIPS_PUBLISH_CAPABILITY = b"skips-publish"
 """A Starling-only REPLCONF capability: this cluster member takes Pub/Sub messages only from the bus."""
 RDB_CHANNEL_CAPABILITY = b"rdb-channel-repl"

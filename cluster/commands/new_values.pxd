@@ -2,3 +2,4 @@ from starling.cluster.server.context cimport Context
 from starling.protocol.value_types cimport DeclaredValue
 
 cpdef put_new(Context ctx, bytes key, DeclaredValue value)
+cpdef check_type(Context ctx, DeclaredValue value)

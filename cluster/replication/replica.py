@@ -22,6 +22,7 @@ from starling.protocol.error_texts import (
     LINK_SILENT,
     LINK_TIMED_OUT,
 )
+from starling.protocol.gossip.capabilities import NEWER_TYPES
 from starling.protocol.history import FIRST_TOKEN
 from starling.protocol.psync import (
     COMPARING_DATA,
@@ -441,7 +442,7 @@ class PrimaryLink:
             b"eof",
             b"psync2",
             FIELD_EXPIRY_CAPABILITY,
-            FEATURES_CAPABILITY + b"%d" % DATA_FEATURES,
+            FEATURES_CAPABILITY + b"%d" % (DATA_FEATURES | NEWER_TYPES),
         ]
         if options.repl_rdb_channel and not self._link.avoids_rdb_channel:
             capabilities.append(RDB_CHANNEL_CAPABILITY)

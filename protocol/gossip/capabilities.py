@@ -1,6 +1,6 @@
 """Capabilities: the optional cluster bus features that a node advertises, so that releases can be mixed.
 
-Each is one of 64 bits, and keeps its meaning in all later releases. The next free one is 1 << 37. A node
+Each is one of 64 bits, and keeps its meaning in all later releases. The next free one is 1 << 38. A node
 keeps and ignores the bits of a later release. See docs/internals/gossip.md.
 """
 
@@ -22,7 +22,11 @@ JOIN_KEYS: Final = 1 << 35
 """The node proves passwords by their join keys, and presents its own key over TLS too."""
 GROWTH: Final = 1 << 36
 """The node knows whole and spread databases, and lets a cluster grow from one shard."""
-ALL_CAPABILITIES: Final = RELEASE_2_0 | AUTO_ACKS_IN_EFFECT | KNOWS_UNCERTAIN | JOIN_KEYS | GROWTH
+NEWER_TYPES: Final = 1 << 37
+"""The node can hold the value types that 2.0 lacks (cluster/server/newer_types.py)."""
+ALL_CAPABILITIES: Final = (
+    RELEASE_2_0 | AUTO_ACKS_IN_EFFECT | KNOWS_UNCERTAIN | JOIN_KEYS | GROWTH | NEWER_TYPES
+)
 """What every node of this release advertises."""
 
 

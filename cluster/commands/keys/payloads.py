@@ -7,6 +7,7 @@ from functools import partial
 from starling.cluster.commands.allocations import check_allocation
 from starling.cluster.commands.expirations import expires_now
 from starling.cluster.commands.keys.generic import put_new
+from starling.cluster.commands.new_values import check_type
 from starling.cluster.commands.overwrites import notify_overwrite, overwritten_type
 from starling.cluster.commands.tokens import int64, is_option
 from starling.cluster.server.context import Context
@@ -31,7 +32,7 @@ from starling.protocol.rdb.module_data import read_id, string_bytes
 from starling.protocol.rdb.source import open_payload
 from starling.protocol.rdb.versions import is_newer_payload
 from starling.protocol.resp.types import OK, Reply
-from starling.protocol.value_types import declared_type
+from starling.protocol.value_types import DeclaredValue, declared_type
 
 RESTORE_SYNTAX = (
     "key ttl:integer serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds:integer] [FREQ frequency:integer]"
@@ -95,6 +96,8 @@ def _restore(ctx: Context, key: bytes, ttl_text: bytes, payload: bytes, args: tu
     if ttl_ms < 0:
         raise CommandError("ERR Invalid TTL value, must be >= 0")
     value = _value(ctx, key, payload)
+    if isinstance(value, DeclaredValue):
+        check_type(ctx, value)
     base_ms = ctx.clock.now_ms if ttl_ms and not options.absolute else 0
     expire_ms = base_ms + min(ttl_ms, _INT64_MAX - base_ms)
     if expire_ms and expires_now(ctx, expire_ms):

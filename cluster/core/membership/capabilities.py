@@ -162,6 +162,7 @@ class CapabilityExchange:
             return  # Sent before the member's latest restart. The query is repeated.
         del self._queries[source.node_id]
         source.capabilities = message.capabilities
+        self._members.capabilities_changed(source)
         source.is_refused = is_too_old(message.capabilities)
         if source.is_refused:
             self._warn(source)

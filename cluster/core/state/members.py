@@ -20,6 +20,7 @@ from starling.cluster.core.state.member_list import (
     without_id,
 )
 from starling.cluster.core.state.outbox import Outbox
+from starling.protocol.gossip.capabilities import NEWER_TYPES
 
 
 class Members:
@@ -31,6 +32,7 @@ class Members:
       cheap, but iteration is expensive in a large cluster.
     - `failing`: the peers that are PFAIL or FAIL. `failing_primaries` are those that own slots, and
       `failed_primaries` those that own slots and are FAIL.
+    - `older_ids`: the members that have reported capabilities without NEWER_TYPES. Some may have left.
     - `changes`: counts the changes of failure flags, slot owners, roles and voters.
     - `saved_incarnation`: the upper bound on this node's incarnations that nodes.conf stores.
     """
@@ -43,6 +45,7 @@ class Members:
         self.failing: dict[str, Peer] = {}
         self.failing_primaries: set[str] = set()
         self.failed_primaries: set[str] = set()
+        self.older_ids: set[str] = set()
         self.changes, self.saved_incarnation = 0, me.incarnation
         self._index(base)
 
@@ -116,6 +119,12 @@ class Members:
     def advertise(self, capability: int, *, is_set: bool) -> None:
         """Sets or clears one of this node's capabilities. Members see it at their next query."""
         self.me.capabilities = (self.me.capabilities or 0) & ~capability | capability * is_set
+
+    def capabilities_changed(self, peer: Peer) -> None:
+        (self.older_ids.discard if peer.supports(NEWER_TYPES) else self.older_ids.add)(peer.node_id)
+
+    def older(self) -> list[Peer]:
+        return [peer for node_id in sorted(self.older_ids) if (peer := self.get(node_id))]
 
     def same_shard(self, one: Peer, other: Peer) -> bool:
         return self.shard_id(one) == self.shard_id(other)

@@ -11,6 +11,7 @@ from starling.cluster.core.server_reports import ReplicaReported
 from starling.cluster.node.replication.host import ReplicaHost
 from starling.cluster.node.replication.sync_sharing import is_server
 from starling.cluster.replication.primary import Replica
+from starling.cluster.server.newer_types import NewerKeys, is_older
 from starling.cluster.server.server import Server
 from starling.cluster.spec.version import UNSUPPORTED_RELEASE
 from starling.protocol.data_state import DataState
@@ -20,7 +21,7 @@ from starling.protocol.psync import COMPARING_DATA, DATA_FEATURES
 from starling.protocol.rdb import versions
 
 
-def unsupported_release(host: ReplicaHost, replica: Replica, psync_id: str) -> bytes:
+def unsupported_release(host: ReplicaHost, replica: Replica, psync_id: str, newer_keys: NewerKeys) -> bytes:
     """Returns an error if the replica is a Starling node that could not load all our data, or else b"".
 
     It would drop its own data before it noticed. Redis, Valkey and tools report no features, and are synced.
@@ -29,11 +30,15 @@ def unsupported_release(host: ReplicaHost, replica: Replica, psync_id: str) -> b
     is_starling = replica.node_id or replica.rdb_version == versions.STARLING
     is_too_old = is_starling and is_server(replica) and DATA_FEATURES & ~replica.features
     peer = core.members.get(replica.node_id) if core is not None else None
-    if not (is_too_old or (peer is not None and peer.is_refused)):
+    if is_too_old or (peer is not None and peer.is_refused):
+        cause = UNSUPPORTED_RELEASE
+    elif is_older(replica) and is_server(replica) and newer_keys.exist():
+        cause = "it runs release 2.0, which cannot hold time series, sketches or arrays. Upgrade it."
+    else:
         return b""
     if not wrong_primary(core, replica):
         older_data(host, replica, psync_id)  # A restarted primary must still learn who has the newest data.
-    reason = f"Refusing the replica at {replica.address}: {UNSUPPORTED_RELEASE}"
+    reason = f"Refusing the replica at {replica.address}: {cause}"
     host.clients.log_throttled("warning", reason)
     return b"NOMASTERLINK " + reason.encode()
 

@@ -31,6 +31,7 @@ from starling.cluster.replication.primary import (
 )
 from starling.cluster.replication.primary_side import NO_FAILOVER
 from starling.cluster.server.host import SocketState
+from starling.cluster.server.newer_types import NewerKeys
 from starling.cluster.session.session import Kind, Session
 from starling.cluster.spec.errors import NOT_AN_INTEGER
 from starling.cluster.store.values.integers import parse_integer
@@ -86,6 +87,7 @@ class ReplicaLinks:
         self._is_poll_scheduled = False
         self._primary_connection: PrimaryConnection | None = None
         self.kept_data = KeptDataGuard(host)
+        self._newer_keys = NewerKeys(host.server)
         self._data_check = DataCheck(host, self._reconnect)
         self._sharding_counts = ShardingCounts(host.server)
         self._link_warnings = LinkWarnings(host.server, partial(host.log, "warning"))
@@ -426,7 +428,7 @@ class ReplicaLinks:
             return self._attach_archiver(channel, argv)
         history = argv[1].decode("latin-1") if kind == "PSYNC" else "?"
         # This must precede a promotion, because a refused primary resumes its role.
-        if refusal := unsupported_release(self._host, channel.replica, history):
+        if refusal := unsupported_release(self._host, channel.replica, history, self._newer_keys):
             return ErrorReply(refusal)
         if kind == "PSYNC" and len(argv) > 3 and argv[3].lower() == b"failover":
             refusal = self._take_role(session, argv[1])

@@ -25,6 +25,7 @@ from starling.cluster.replication.replica_side import ReplicaSide
 from starling.cluster.replication.replication import Replication
 from starling.cluster.spec.options import ServerOptions
 from starling.hot_path import IS_COMPILED
+from starling.protocol.gossip.capabilities import NEWER_TYPES
 from starling.protocol.psync import DATA_FEATURES
 from starling.protocol.resp.primitives import encode_command
 
@@ -110,7 +111,7 @@ def test_the_handshake_advances_one_reply_line_at_a_time() -> None:
     assert link.written()[1:] == [
         encode_command([b"REPLCONF", b"listening-port", b"7001"]),
         encode_command(
-            f"REPLCONF capa eof capa psync2 capa field-ends capa features:{DATA_FEATURES} "
+            f"REPLCONF capa eof capa psync2 capa field-ends capa features:{DATA_FEATURES | NEWER_TYPES} "
             "capa rdb-channel-repl version 9.0.0".encode().split()
         ),
     ]
@@ -130,7 +131,7 @@ def test_the_handshake_sends_the_configured_credentials_and_address() -> None:
         encode_command([b"REPLCONF", b"listening-port", b"99"]),
         encode_command([b"REPLCONF", b"ip-address", b"1.2.3.4"]),
         encode_command(
-            f"REPLCONF capa eof capa psync2 capa field-ends capa features:{DATA_FEATURES} "
+            f"REPLCONF capa eof capa psync2 capa field-ends capa features:{DATA_FEATURES | NEWER_TYPES} "
             "capa rdb-channel-repl version 9.0.0".encode().split()
         ),
     ]

@@ -76,11 +76,11 @@ def refuse(replica, monkeypatch, *, reports_data):
     replica.node.core.me.capabilities = ALL_CAPABILITIES & ~DATA_FEATURES
     node_id, check = replica.node.core.me.node_id, admission.unsupported_release
 
-    def unsupported(host, asking, psync_id):
+    def unsupported(host, asking, *rest):
         if asking.node_id != node_id:
             return b""
         asking.features = 0
-        return check(host, asking, psync_id) if reports_data else b"NOMASTERLINK"
+        return check(host, asking, *rest) if reports_data else b"NOMASTERLINK"
 
     monkeypatch.setattr(replicas, "unsupported_release", unsupported)
 
