@@ -34,7 +34,8 @@ cdef class Executor:
     cdef Session _serving, _waking
     cdef readonly object unblocker, fast_path
     cdef readonly UnsafeWrites unsafe
-    cdef bint _may_write
+    cdef bint _may_write, _lookups_touch
+    cdef readonly object hot_keys
     cdef public long long ended_ns
 
     @cython.locals(context=Context, began_ns=cython.longlong, spent_ns=cython.longlong, dirty=cython.longlong,
@@ -42,6 +43,8 @@ cdef class Executor:
     cpdef object call(self, Session session, CommandEntry entry, list argv)
     @cython.locals(usec=cython.longlong)
     cdef inline int _record(self, Session session, CommandEntry entry, list argv, long long spent_ns) except -1
+    @cython.locals(context=Context)
+    cdef _count_keys(self, Session session, CommandEntry entry, list argv, long long spent_ns)
     @cython.locals(is_atomic=cython.bint)
     cdef int _end_request(
         self, Session session, CommandEntry entry, list argv, object reply, long long spent_ns
@@ -66,3 +69,6 @@ cdef class Executor:
     cdef int _flush(self, Session session, bint together) except -1
     @cython.locals(replicas=cython.longlong)
     cdef inline int _note_writes(self, Session session, long long offset) except -1
+
+
+cdef _note_modified_streams(Context context, CommandEntry entry, list argv)

@@ -18,12 +18,14 @@ from starling.cluster.engine.unblocking import Unblocker
 from starling.cluster.engine.unsafe_writes import UnsafeWrites
 from starling.cluster.server.acl_errors import denied_in_exec
 from starling.cluster.server.context import Context
+from starling.cluster.server.hot_keys import HotKeys
 from starling.cluster.server.latency import round_duration
 from starling.cluster.server.redaction import redacted
 from starling.cluster.server.server import Server
-from starling.cluster.session.session import SEVERAL_SLOTS, Session, TrackingMode
+from starling.cluster.session.session import SEVERAL_SLOTS, Kind, Session, TrackingMode
 from starling.cluster.session.waiters import Waiter
 from starling.cluster.spec.errors import CommandError
+from starling.cluster.store.eviction import is_lrm_policy
 from starling.cluster.store.values.signals import handle_signals
 from starling.protocol.resp.primitives import command_bytes
 from starling.protocol.resp.types import LATER, ErrorReply, Reply
@@ -70,6 +72,16 @@ class Executor:
         self._may_write = False
         self.ended_ns = 0
         """The time at which the latest request finished, in nanoseconds on the monotonic clock."""
+        self._lookups_touch = True
+        self.hot_keys: HotKeys | None = None
+        """Set only while HOTKEYS is tracking."""
+        server.on_refresh = self._refresh
+
+    def _refresh(self) -> None:
+        """Copies what each call needs to know of the eviction policy and of HOTKEYS."""
+        self._lookups_touch = not is_lrm_policy(self._server.options.maxmemory_policy)
+        hot_keys = self._server.hot_keys
+        self.hot_keys = hot_keys if hot_keys is not None and hot_keys.is_tracking() else None
 
     def call(self, session: Session, entry: CommandEntry, argv: list[bytes]) -> Reply:
         """Runs a handler and returns its reply, updating statistics, MONITOR, replicas and the AOF."""
@@ -86,7 +98,7 @@ class Executor:
         if self._server.monitors.sessions and "skip_monitor" in entry.flags:
             self._feed_monitors(session, entry, argv)
         database = context.db
-        database.touches = not session.no_touch or entry.name == "touch"
+        database.touches = self._lookups_touch and (not session.no_touch or entry.name == "touch")
         began_ns = self._clock.stopwatch_ns()
         # A client's calls share its context, but what a call propagates must not affect any other.
         outer_rewritten = rewritten = context.rewritten
@@ -106,6 +118,8 @@ class Executor:
         has_changed = rewritten is not None or self._server.dirty != dirty
         if has_changed and entry.targets and self._server.propagates():
             self._propagate(session, context.db.index, argv, rewritten, entry.targets)
+        if has_changed and not self._lookups_touch:
+            _note_modified_streams(context, entry, argv)
         spent_ns = self.ended_ns - began_ns
         self._loop.commands += 1
         if reply is LATER and type(session.waiting) is Waiter:
@@ -134,6 +148,17 @@ class Executor:
             _record_latency(self._server, session, entry, argv, usec)
         else:
             entry.stats.count(usec)
+        if self.hot_keys is not None:
+            self._count_keys(session, entry, argv, spent_ns)
+
+    def _count_keys(self, session: Session, entry: CommandEntry, argv: list[bytes], spent_ns: int) -> None:
+        """A script counts toward its declared keys, as in Redis. A primary's writes do not count again on its
+        replicas, because standalone-port adds up all nodes.
+        """
+        context: Context = session.context
+        if self.hot_keys is not None and context.client is session and session.kind is not Kind.PRIMARY:
+            keys = [] if "pubsub" in entry.flags else entry.keys(argv)
+            self.hot_keys.add_call(session.id, keys, spent_ns, command_bytes(argv))
 
     def _end_request(
         self, session: Session, entry: CommandEntry, argv: list[bytes], reply: Reply, spent_ns: int
@@ -181,6 +206,8 @@ class Executor:
             log_command(self._server, session, entry, argv)
         self.unsafe.note_call(session, entry, argv)
         reply = self.call(session, entry, argv) if denied is None else denied
+        if self.hot_keys is not None and denied is None:
+            self.hot_keys.add_queued_reply(session.id, reply, session.protocol)
         session.last_command = outer_command
         return reply
 
@@ -240,7 +267,7 @@ class Executor:
         context: Context = session.context
         entry, dirty = self._entry_of(waiter), self._server.dirty
         context.argv, context.rewritten = waiter.argv, None
-        context.db.touches = not session.no_touch
+        context.db.touches = self._lookups_touch and not session.no_touch
         began_ns = self._clock.stopwatch_ns()
         reply: Reply
         self._propagation.depth += 1
@@ -375,6 +402,13 @@ class Executor:
             self._slot_stats.add(
                 self._server.counted_slot(session), 0, 0, (session.write_offset - offset) * replicas
             )
+
+
+def _note_modified_streams(context: Context, entry: CommandEntry, argv: list[bytes]) -> None:
+    """A change of a consumer group counts for LRM, although it does not call Context.changed()."""
+    if entry.spec.group == "stream":
+        for key in entry.keys(argv):
+            context.note_modified(context.db, key)
 
 
 def _record_latency(

@@ -9,6 +9,7 @@ from collections.abc import Iterable
 from starling.cluster.replication.primary import Replica
 from starling.cluster.server.server import Server
 from starling.cluster.session.session import Kind, Session
+from starling.cluster.store.eviction import is_lrm_policy
 from starling.cluster.store.keyspace import Keyspace
 from starling.cluster.store.prefetch import prefetch
 from starling.protocol.resp.builder import ReplyBuilder, new_builder
@@ -72,6 +73,8 @@ class Context:
         not in the selected one. A command that never calls this is not propagated.
         """
         self.server.dirty += count
+        if not self.db.touches and event != b"restore":  # RESTORE may have set an idle time.
+            self.note_modified(self.db if database is None else database, key)
         if (
             self.server.watches.sessions
             or self.server.waiters.all
@@ -81,6 +84,14 @@ class Context:
             self.server.key_changed(
                 (self.db if database is None else database).index, key, event, self.session
             )
+
+    def note_modified(self, database: Keyspace, key: bytes) -> None:
+        """Under an LRM policy, sets the access time of a modified key, unless the change has deleted it."""
+        if (
+            is_lrm_policy(self.server.options.maxmemory_policy)
+            and (entry := database.stored(key)) is not None
+        ):
+            entry.access_ms = self.clock.monotonic_ms()
 
     def remove(self, key: bytes) -> None:
         """Deletes an existing key, publishes a "del" keyspace event, and sends DEL to the replicas and the

@@ -62,6 +62,7 @@ from starling.protocol.spread import HOME_SLOT, NONE_SPREAD, Spread
 
 if TYPE_CHECKING:
     from starling.cluster.server.context import Context
+    from starling.cluster.server.hot_keys import HotKeys
 
 MEMORY_MARGIN_BYTES = 32 << 20
 """Requests skip the `maxmemory` check while memory use is at least this far below the limit. That condition
@@ -200,6 +201,7 @@ class Server:
         "faults",
         "health",
         "host",
+        "hot_keys",
         "in_transfer",
         "is_loading",
         "is_oom",
@@ -213,6 +215,7 @@ class Server:
         "min_replicas",
         "monitors",
         "near_limit",
+        "on_refresh",
         "options",
         "pauses",
         "perform_evictions",
@@ -309,6 +312,7 @@ class Server:
         )
         self.perform_evictions: Callable[[], bool]
         self.make_room: Callable[[], bool]
+        self.on_refresh: Callable[[], None] = lambda: None
         self.slow_threshold_usec = self.min_replicas = self.tracked_keys_max = 0
         self._init_conditions()
 
@@ -363,6 +367,7 @@ class Server:
         self.events = KeyspaceEvents(self.pubsub, len(self.databases))
         self.remote_subscribers = RemoteSubscribers(self)
         self.monitors = Monitors()
+        self.hot_keys: HotKeys | None = None
         self.users = Users(all_channels=self.options.acl_pubsub_default == "allchannels")
         self.users.require_password(self.options.requirepass)
         self.sharing: Sharing | None = None
@@ -732,6 +737,7 @@ class Server:
         self.aof_buffer.has_timestamps = options.aof_timestamp_enabled
         self.events.configure(options.notify_keyspace_events)
         self.update_keyspace_hooks()
+        self.on_refresh()
         for database in self.databases:
             database.deletes_expired = deletes
             database.owns_expiry = is_replica and not options.replica_read_only

@@ -143,7 +143,7 @@ class Statistics:
         arg_bytes_max: int = 128,
     ) -> None:
         """Adds a truncated request to the slow log, keeping at most `entries_max` entries."""
-        args = [_truncated(arg, arg_bytes_max) for arg in argv[:args_max]]
+        args = [truncated(arg, arg_bytes_max) for arg in argv[:args_max]]
         if len(argv) > args_max:
             args[-1] = b"... (%d more arguments)" % (len(argv) - args_max + 1)
         self.slow.appendleft(SlowEntry(self.slow_next_id, unix_s, usec, args, address, name))
@@ -187,7 +187,7 @@ def _total_calls(commands: dict[str, CommandStats]) -> int:
     return total
 
 
-def _truncated(arg: bytes, bytes_max: int) -> bytes:
+def truncated(arg: bytes, bytes_max: int) -> bytes:
     if len(arg) <= bytes_max:
         return arg
     return arg[:bytes_max] + b"... (%d more bytes)" % (len(arg) - bytes_max)

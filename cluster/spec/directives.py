@@ -526,10 +526,12 @@ class Directives:
     """Memory limit, above which keys are evicted or writes refused. 0 means unlimited."""
     maxmemory_policy = Choice(
         "noeviction",
-        "volatile-lru volatile-lfu volatile-random volatile-ttl "
-        "allkeys-lru allkeys-lfu allkeys-random noeviction",
+        "volatile-lru volatile-lfu volatile-random volatile-ttl volatile-lrm "
+        "allkeys-lru allkeys-lfu allkeys-random allkeys-lrm noeviction",
     )
-    """Which keys are evicted at `maxmemory`."""
+    """Which keys are evicted at `maxmemory`. The `lrm` policies evict the least recently modified ones, and
+    `OBJECT IDLETIME` then ignores reads.
+    """
     maxmemory_samples = Integer(5, 1)
     """Keys sampled for each eviction. More samples are more accurate and cost more CPU."""
     maxmemory_eviction_tenacity = Integer(10, 0, 100)

@@ -230,11 +230,11 @@ def snapshot(
 def eviction_metadata_getter(policy: str, now_ms: int, lfu_decay_minutes: int) -> Uses | None:
     """Returns a function that gives a key's (idle seconds, LFU counter) for an RDB file.
 
-    Returns None if the maxmemory-policy `policy` is neither LRU nor LFU.
+    Returns None if the maxmemory-policy `policy` is not LRU, LRM or LFU.
     """
     if is_lfu_policy(policy):
         return lambda entry: (None, frequency(entry, now_ms, lfu_decay_minutes))
-    if policy.endswith("-lru"):
+    if policy.endswith(("-lru", "-lrm")):
         return lambda entry: (max(0, now_ms - entry.access_ms) // 1000, None)
     return None
 

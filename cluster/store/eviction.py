@@ -39,6 +39,13 @@ _SCORE = itemgetter(0)
 Victim = tuple[Keyspace, bytes]
 
 
+def is_lrm_policy(policy: str) -> bool:
+    """Returns whether a maxmemory-policy evicts the least recently modified keys. A key's access time is then
+    set by Context.changed(), and not by lookups.
+    """
+    return policy.endswith("-lrm")
+
+
 class Evictor:
     """Chooses eviction victims across databases. Call begin() before each series of choose() calls."""
 
@@ -59,7 +66,8 @@ class Evictor:
         if self._policy != self._options.maxmemory_policy:
             self._policy = self._options.maxmemory_policy
             scope, _, order = self._policy.partition("-")
-            self._order = intern(order)  # interned because it is compared for every key
+            # Interned because it is compared for every key. LRM differs only in what sets the access time.
+            self._order = intern("lru" if order == "lrm" else order)
             self._volatile_only = scope == "volatile"
             self._pool.clear()
         if now_ms != self._now_ms:

@@ -37,7 +37,7 @@ class Keyspace(ExpiringTables):
         self.on_miss: Callable[[bytes], None] | None = None
         self.on_use: Callable[[KeyEntry], None] | None = None
         self.touches = True
-        """Whether lookups update a key's LRU and LFU data. They do not for a client with CLIENT NO-TOUCH."""
+        """Whether lookups update a key's LRU and LFU data. They do not with CLIENT NO-TOUCH or under LRM."""
         self.hits = 0
         self.misses = 0
 

@@ -25,8 +25,6 @@ LEFT_OUT = {
     "Starling has no vector sets": """vadd vcard vdim vemb vgetattr vinfo vismember vlinks vrandmember vrange
         vrem vsetattr vsim""",
     "these are internal to the peers' own slot migration protocols": "cluster|syncslots trimslots",
-    "there is no accounting of CPU time and traffic per key": """hotkeys hotkeys|get hotkeys|help
-        hotkeys|reset hotkeys|start hotkeys|stop""",
     "SLOWLOG logs slow commands, and large requests and replies are not logged": """commandlog commandlog|get
         commandlog|help commandlog|len commandlog|reset""",
     "there is no import-mode; data comes in by replication or `starling restore`": "client|import-source",

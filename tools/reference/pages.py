@@ -47,8 +47,8 @@ file, and `'--requirepass "“text”"'` as one argument of the command line.
 """
 
 _REFUSED = """\
-A node refuses these newer values: the `maxmemory-policy` values `allkeys-lrm` and `volatile-lrm`, the
-event classes `S`, `T`, `I` and `V`, and the ACL rules `db=` and `resetdbs`. The event class `a`
+A node refuses these newer values: the event classes `S`, `T`, `I` and `V`,
+and the ACL rules `db=` and `resetdbs`. The event class `a`
 (arrays) is ignored, as are ACL rules that name a command or category that only the newer servers have.
 
 The directives below are accepted only with their default values. Each says what would go wrong otherwise.

@@ -18,6 +18,8 @@ def reset_state(ctx: Context, _args: Sequence[bytes]) -> Reply:
     if server.core is not None or server.stored_count():
         raise CommandError("ERR DEBUG RESET-STATE needs a server without cluster mode or keys")
     server.faults, server.active_expiry, server.plain_bytes = Faults(), True, PLAIN_BYTES
+    server.hot_keys = None
+    server.refresh()
     server.host.set_clock_offset(0)
     server.scripting.allows_noscript = False
     # Otherwise a snapshot must still record the deletions, or will subtract what it has saved.

@@ -441,6 +441,11 @@ def _search(ctx: Context, out: InfoText) -> None:
     out.add("search_errors_indexing_failures", totals.failures)
 
 
+def _hot_keys(ctx: Context, out: InfoText) -> None:
+    if ctx.server.hot_keys is not None:
+        out.add("hotkeys-tracking-active", int(ctx.server.hot_keys.is_tracking()))
+
+
 Sections = dict[str, tuple[str, Callable[..., None]]]
 
 SECTIONS: Sections = {
@@ -458,7 +463,11 @@ SECTIONS: Sections = {
     "cluster": ("Cluster", _cluster),
     "keyspace": ("Keyspace", _keyspace),
 }
-_ALL_SECTIONS: Sections = SECTIONS | {"debug": ("Debug", _debug), "search": ("Search", _search)}
+_ALL_SECTIONS: Sections = SECTIONS | {
+    "debug": ("Debug", _debug),
+    "hotkeys": ("Hotkeys", _hot_keys),
+    "search": ("Search", _search),
+}
 """Includes the sections that INFO returns only if they are named. Search is also a part of Modules."""
 ON_REQUEST = ("commandstats", "latencystats")
 """Sections that INFO returns only if they are named, or for INFO ALL and INFO EVERYTHING."""

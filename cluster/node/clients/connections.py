@@ -523,6 +523,8 @@ class ClientConnection(WaitingConnection):
         size = self._replies.add(reply, self.session.protocol, need)
         if self._clients.server.slot_stats.is_enabled:
             self._clients.server.slot_stats.add(self._clients.server.counted_slot(self.session), 0, 0, size)
+        if self._clients.engine.executor.hot_keys is not None:
+            self._clients.engine.executor.hot_keys.add_reply(self.session.id, size)
         total = (
             size if self._replies.pending else self._replies.ready.size_bytes() - self.account.delayed_bytes
         )

@@ -56,7 +56,7 @@ def test_an_empty_store_has_no_victim(policy: str) -> None:
     assert Store(policy).evict(1) == []
 
 
-@pytest.mark.parametrize("policy", ["volatile-lru", "volatile-lfu", "volatile-random", "volatile-ttl"])
+@pytest.mark.parametrize("policy", [f"volatile-{order}" for order in ("lru", "lrm", "lfu", "random", "ttl")])
 def test_volatile_policies_never_evict_keys_without_a_ttl(policy: str) -> None:
     store = Store(policy)
     for number in range(20):
@@ -65,7 +65,7 @@ def test_volatile_policies_never_evict_keys_without_a_ttl(policy: str) -> None:
     assert len(store.databases[0]) == 10
 
 
-@pytest.mark.parametrize("policy", ["allkeys-lru", "volatile-lru"])
+@pytest.mark.parametrize("policy", ["allkeys-lru", "volatile-lru", "allkeys-lrm", "volatile-lrm"])
 def test_lru_evicts_the_least_recently_used_keys(policy: str) -> None:
     store = Store(policy)
     for number in range(KEYS):

@@ -10,6 +10,7 @@ from starling.cluster.core.core import Core
 from starling.cluster.engine.command_table import CommandEntry, is_custom
 from starling.cluster.engine.routed import session_fields
 from starling.cluster.node.standalone.routing import broadcast, client_commands, scripts
+from starling.cluster.node.standalone.routing.hot_keys import HOTKEYS, hot_keys
 from starling.cluster.node.standalone.routing.info import info
 from starling.cluster.node.standalone.routing.keyspace import ON_ALL_KEYS
 from starling.cluster.node.standalone.routing.pipeline import Pipeline
@@ -148,6 +149,8 @@ class Dispatcher:
             return ON_ALL_KEYS[name](tunnels, argv)
         if name in broadcast.ON_ALL_NODES:
             return broadcast.on_all_nodes(self._survey, name, argv)
+        if name in HOTKEYS:
+            return hot_keys(self._survey, name, argv, self._session.protocol)
         if name == "role" and self._session.origin.by_replica_port:
             return None
         if name == "info":
