@@ -11,7 +11,7 @@ from importlib import import_module
 from typing import Any, NamedTuple, Protocol
 
 from starling.protocol.rdb import codes
-from starling.protocol.rdb.module_data import Field, SavedField, module_id, write_fields
+from starling.protocol.rdb.module_data import Field, Loading, SavedField, module_id, write_fields
 from starling.protocol.rdb.writer import Writer
 
 
@@ -68,6 +68,8 @@ class ValueType(NamedTuple):
 
     It keeps its position in the list, which starts empty. The value may be another one by the next step.
     """
+    loader: Callable[[int], Loading[DeclaredValue]] | None = None
+    """Like `load`, in steps, for a large value in an RDB file or a full sync."""
     commands: Callable[[Any, bytes], Iterator[list[bytes]]] | None = None
     """Yields short commands that create a large value at a missing key. Without it, one RESTORE does."""
     checks_size: bool = False
@@ -102,6 +104,17 @@ class DeclaredValue:
     def exceeds(self, size: int) -> bool:
         """Whether the value may have more than `size` bytes."""
         return not isinstance(self.root, bytes) or len(self.root) > size
+
+    def set_key(self, key: bytes, *, keeps_links: bool) -> None:
+        """Takes the key at which RENAME (`keeps_links`), COPY or RESTORE stores the value."""
+
+    def linked_keys(self) -> list[bytes]:
+        """Returns the keys that the value names, and that must stay in its slot and database."""
+        return []
+
+    def rename_link(self, _old: bytes, _new: bytes) -> list[bytes] | None:
+        """Updates one of linked_keys(). If it has that, returns a write of this key that changes nothing."""
+        return None
 
     def rdb_type(self, _version: int) -> int:
         return codes.MODULE_2

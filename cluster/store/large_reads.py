@@ -27,7 +27,7 @@ from starling.protocol.rdb import codes, streams
 from starling.protocol.rdb.errors import CorruptPayload
 from starling.protocol.rdb.large_strings import read_string
 from starling.protocol.rdb.legacy import read_ziplist
-from starling.protocol.rdb.module_data import read_id, read_large_fields
+from starling.protocol.rdb.module_data import load_large_fields, read_id, read_large_fields
 from starling.protocol.rdb.partial_reads import Reading, arrived, counted
 from starling.protocol.rdb.source import Source
 from starling.protocol.rdb.stream_node import StreamNode
@@ -49,6 +49,8 @@ def read_large(limits: Limits, source: Source, kind: int, producers: bytes) -> R
         name, version = yield from arrived(source, read_id)
         declared = declared_type(name, version)
         assert declared is not None
+        if declared.loader is not None:
+            return (yield from load_large_fields(declared.loader(version), source))
         return declared.load(version, (yield from read_large_fields(source)))
     value: Value
     if kind == codes.SET:

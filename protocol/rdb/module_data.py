@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Generator, Iterable, Iterator
 from functools import cache, lru_cache, partial
 from string import ascii_lowercase, ascii_uppercase, digits
 from struct import unpack
-from typing import Final, TypeAlias
+from typing import Final, TypeAlias, TypeVar, cast
 
 from starling.protocol.rdb.errors import CorruptPayload
 from starling.protocol.rdb.large_strings import BLOCK_BYTES, read_string, write_string
@@ -18,8 +18,12 @@ Field: TypeAlias = bytes | int
 """A string, or the bits of a number."""
 SavedField: TypeAlias = bytes | memoryview | int | float
 """A string, an unsigned integer or a double."""
+_T = TypeVar("_T")
+Loading: TypeAlias = Generator[int, list[Field], _T]
+"""Builds a value in steps. It yields the number of fields that it needs next, and is sent those."""
 
 _NAME_CHARACTERS: Final = ascii_uppercase + ascii_lowercase + digits + "-_"
+_WRONG_LENGTH: Final = "module data has too many or too few fields"
 _VERSIONS: Final = 1 << 10
 _END, _SIGNED, _UNSIGNED, _FLOAT, _DOUBLE, _STRING = range(6)
 
@@ -53,11 +57,41 @@ def read_large_fields(source: Source) -> Reading[list[Field]]:
     """Like read_fields(), while the data arrives."""
     fields: list[Field] = []
     while (opcode := (yield from arrived(source, Source.length))) != _END:
-        if opcode == _STRING:
-            fields.append((yield from read_string(source)))
-        else:
-            fields.append((yield from arrived(source, partial(_number, opcode=opcode))))
+        fields.append((yield from _large_field(source, opcode)))
     return fields
+
+
+def _large_field(source: Source, opcode: int) -> Reading[Field]:
+    return read_string(source) if opcode == _STRING else arrived(source, partial(_number, opcode=opcode))
+
+
+def load_fields(loading: Loading[_T], fields: list[Field]) -> _T:
+    """Runs a loader on all fields of a value. Raises CorruptPayload unless it needs exactly those."""
+    start, end = 0, next(loading)
+    try:
+        while end <= len(fields):
+            start, end = end, end + loading.send(fields[start:end])
+    except StopIteration as stop:
+        if end == len(fields):
+            return cast("_T", stop.value)
+    raise CorruptPayload(_WRONG_LENGTH)
+
+
+def load_large_fields(loading: Loading[_T], source: Source) -> Reading[_T]:
+    """Like load_fields(), while the data arrives."""
+    count = next(loading)
+    while True:
+        fields = []
+        while len(fields) < count and (opcode := (yield from arrived(source, Source.length))) != _END:
+            fields.append((yield from _large_field(source, opcode)))
+        if len(fields) < count:
+            raise CorruptPayload(_WRONG_LENGTH)
+        try:
+            count = loading.send(fields)
+        except StopIteration as stop:
+            if (yield from arrived(source, Source.length)) != _END:
+                raise CorruptPayload(_WRONG_LENGTH) from None
+            return cast("_T", stop.value)
 
 
 def string_bytes(source: Source) -> int:

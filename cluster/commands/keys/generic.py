@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from starling.cluster.commands.links import rename_links
 from starling.cluster.commands.overwrites import notify_overwrite, overwritten_type
 from starling.cluster.commands.tokens import is_option
 from starling.cluster.server.context import Context
@@ -14,6 +15,7 @@ from starling.cluster.store.values.expiring_hash import ExpiringHash
 from starling.cluster.store.values.string import FloatResult, UnsharedInteger, is_integer
 from starling.cluster.store.values.types import TYPE_NAMES, Value, type_name
 from starling.protocol.resp.types import OK, Reply, Status
+from starling.protocol.value_types import DeclaredValue
 
 SAME_OBJECT = "ERR source and destination objects are the same"
 
@@ -194,6 +196,9 @@ def put_new(target: Keyspace, key: bytes, value: Value, expire_ms: int) -> None:
 
 
 def _rename(ctx: Context, key: bytes, entry: KeyEntry, new: bytes) -> None:
+    value = value_in(entry)
+    if isinstance(value, DeclaredValue):
+        rename_links(ctx, value, key, new)
     old_type = overwritten_type(ctx, ctx.db, new)
     ctx.db.delete(key)
     ctx.db.delete(new)
@@ -226,6 +231,8 @@ def _copy(ctx: Context, key: bytes, new: bytes, args: tuple[bytes, ...]) -> int:
     if entry is None or (not replace and target.lookup_for_write(new) is not None):
         return 0
     duplicate = _duplicate(value_in(entry))
+    if isinstance(duplicate, DeclaredValue):
+        duplicate.set_key(new, keeps_links=False)
     old_type = overwritten_type(ctx, target, new)
     target.delete(new)
     put_new(target, new, duplicate, expiry_of(entry))

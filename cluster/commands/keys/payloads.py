@@ -98,6 +98,7 @@ def _restore(ctx: Context, key: bytes, ttl_text: bytes, payload: bytes, args: tu
     value = _value(ctx, key, payload)
     if isinstance(value, DeclaredValue):
         check_type(ctx, value)
+        value.set_key(key, keeps_links=False)
     base_ms = ctx.clock.now_ms if ttl_ms and not options.absolute else 0
     expire_ms = base_ms + min(ttl_ms, _INT64_MAX - base_ms)
     if expire_ms and expires_now(ctx, expire_ms):
