@@ -19,16 +19,16 @@ def quantile(sketch: Sketch, fraction: float) -> float:
     low, high = 0, sketch.centroid_count() - 1
     centroids, index = sketch.centroids(), fraction * sketch.weight
     if index < _center(centroids, low):
-        return centroids[0]
+        return sketch.mean(low)
     if index >= _center(centroids, high) or index > sketch.weight - 1:
-        return centroids[2 * high]
+        return sketch.mean(high)
     while high - low > 1:
         middle = (low + high) >> 1
         if _center(centroids, middle) > index:
             high = middle
         else:
             low = middle
-    left, right = centroids[2 * low], centroids[2 * high]
+    left, right = sketch.mean(low), sketch.mean(high)
     past = index - _center(centroids, low) - _unspread(centroids, low)
     ahead = _center(centroids, high) - index - _unspread(centroids, high)
     if past < 0:
@@ -43,9 +43,9 @@ def cdf(sketch: Sketch, value: float) -> float:
     """Returns the fraction of the observations that are below a value, plus half of those that equal it."""
     count = sketch.centroid_count()
     centroids, total = sketch.centroids(), sketch.weight
-    low = _count_below(centroids, count, value, or_equal=False)
-    high = _count_below(centroids, count, value, or_equal=True)
-    if low < high:
+    low = high = _count_below(sketch, count, value, or_equal=False)
+    if low < count and sketch.mean(low) == value:
+        high = _count_below(sketch, count, value, or_equal=True)
         equal = _before(centroids, high) - _before(centroids, low)
         return 1 - equal / 2 / total if low == count - 1 else (_before(centroids, low) + equal / 2) / total
     if high == 0 or high == count:
@@ -53,7 +53,7 @@ def cdf(sketch: Sketch, value: float) -> float:
     low -= 1
     start = _center(centroids, low) + _unspread(centroids, low)
     spread = _center(centroids, high) - _unspread(centroids, high) - start
-    left, right = centroids[2 * low], centroids[2 * high]
+    left, right = sketch.mean(low), sketch.mean(high)
     part = spread * (value - left) / (right - left)
     if not (_is_finite(part) and _is_finite(right - left)):
         part = spread * ((value / 2 - left / 2) / (right / 2 - left / 2))
@@ -63,33 +63,34 @@ def cdf(sketch: Sketch, value: float) -> float:
 def trimmed_mean(sketch: Sketch, low_cut: float, high_cut: float) -> float:
     """Returns the mean of the observations between two quantiles."""
     count = sketch.centroid_count()
-    centroids, total = sketch.centroids(), _before(sketch.centroids(), count)
+    total = _before(sketch.centroids(), count)
     start, end = floor(total * low_cut), ceil(total * high_cut)
-    mean = _mean(centroids, count, start, end, 1.0)
+    mean = _mean(sketch, count, start, end, 1.0)
     if not _is_finite(mean):
-        mean = _mean(centroids, count, start, end, 2.0**-70)
+        mean = _mean(sketch, count, start, end, 2.0**-70)
     # The cuts may be so close that they enclose nothing.
     return mean if _is_finite(mean) else quantile(sketch, low_cut)
 
 
-def _mean(centroids: Doubles, count: int, start: float, end: float, scale: float) -> float:
+def _mean(sketch: Sketch, count: int, start: float, end: float, scale: float) -> float:
     """Scaling the means keeps their sum from overflowing. Returns infinity if no weight is in the range."""
-    summed = weight = 0.0
+    centroids, summed, weight = sketch.centroids(), 0.0, 0.0
     for at in range(count):
         before = _before(centroids, at)
         # A centroid that holds both cuts counts for too much, but it is then the only one.
         part = min(centroids[2 * at + 1] - max(before, start), end - before)
         if part > 0:
-            summed += centroids[2 * at] * scale * part
+            summed += sketch.mean(at) * scale * part
             weight += part
     return summed / weight / scale if weight else float("inf")
 
 
-def _count_below(centroids: Doubles, count: int, value: float, or_equal: bool) -> int:
+def _count_below(sketch: Sketch, count: int, value: float, or_equal: bool) -> int:
     low = 0
     while low < count:
         middle = (low + count) >> 1
-        if centroids[2 * middle] < value or (or_equal and centroids[2 * middle] == value):
+        mean = sketch.mean(middle)
+        if mean < value or (or_equal and mean == value):
             low = middle + 1
         else:
             count = middle

@@ -13,7 +13,7 @@ cdef class Sketch(DoubleArray):
     cdef public unsigned long long compressions
     cdef readonly Py_ssize_t count, room
     cdef readonly double weight
-    cdef Py_ssize_t _sorted, _centroids
+    cdef Py_ssize_t _sorted, _centroids, _lazy_nodes
 
     cpdef clear(self)
     @cython.locals(other=Sketch)
@@ -36,17 +36,21 @@ cdef class Sketch(DoubleArray):
     cpdef bytearray packed(self)
     cdef double extreme(self, bint is_largest) except? -1
     cdef double* centroids(self) noexcept
+    @cython.locals(centroids=cython.p_double, first=Py_ssize_t, last=Py_ssize_t)
+    cdef double mean(self, Py_ssize_t at) noexcept
+    @cython.locals(nodes=cython.p_double, centroids=cython.p_double, first=Py_ssize_t, last=Py_ssize_t, at=Py_ssize_t)
+    cdef void _store_means(self) noexcept
     @cython.locals(scale=double)
     cdef Py_ssize_t centroid_count(self) except -1
     cdef double* _nodes(self) except? NULL
     @cython.locals(
         nodes=cython.p_double, centroids=cython.p_double, total=double, last=Py_ssize_t, count_max=Py_ssize_t,
-        at=Py_ssize_t, count=Py_ssize_t, before=double, mean=double, weight=double, limit=double, grown=double,
+        at=Py_ssize_t, count=Py_ssize_t, before=double, weight=double, limit=double, grown=double,
     )
     cdef bint _combine(self, double scale) except -1
 
 
 cdef double _spread(double quantile) noexcept
-@cython.locals(mean=double)
-cdef double _joint_mean(double low, double high, double high_weight, double weight) noexcept
+@cython.locals(mean=double, total=double, at=Py_ssize_t, high=double, weight=double, moved=double)
+cdef double _mean_of(double* nodes, Py_ssize_t first, Py_ssize_t last) noexcept
 cpdef double between(double low, double high, double share) noexcept

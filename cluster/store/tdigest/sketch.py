@@ -12,6 +12,9 @@ takes for centroids. New nodes are sorted lazily. That cannot be observed, becau
 
 `data` has space for `room` nodes, and then for the centroids, so that a read keeps no memory. A centroid is a
 mean and the total weight up to its end. Weights are doubles, as in a payload.
+
+The means take most of the time, and a read between two writes needs only a few. So at first a centroid has
+the index of its last node instead of its mean, until reads have done as much work as all means would take.
 """
 
 from __future__ import annotations
@@ -31,7 +34,16 @@ _EXACT_WEIGHT = EXACT_WEIGHT
 
 
 class Sketch(DoubleArray):
-    __slots__ = ("_centroids", "_sorted", "compression", "compressions", "count", "room", "weight")
+    __slots__ = (
+        "_centroids",
+        "_lazy_nodes",
+        "_sorted",
+        "compression",
+        "compressions",
+        "count",
+        "room",
+        "weight",
+    )
 
     def __init__(self, compression: int) -> None:
         self.compression = compression
@@ -43,6 +55,7 @@ class Sketch(DoubleArray):
         self.weight = 0.0
         self._sorted = 0
         self._centroids = 0  # How many there are, or 0 if they are outdated.
+        self._lazy_nodes = 0  # How many more nodes mean() may visit. At 0, the centroids have their means.
 
     def copy(self) -> Sketch:
         other = Sketch(self.compression)
@@ -92,12 +105,13 @@ class Sketch(DoubleArray):
         count, before = other.centroid_count(), 0.0
         centroids = other.centroids()
         for at in range(count):
-            self.add(centroids[2 * at], max(centroids[2 * at + 1] - before, 1.0))
+            self.add(other.mean(at), max(centroids[2 * at + 1] - before, 1.0))
             before = centroids[2 * at + 1]
 
     def compress(self) -> None:
         count, before = self.centroid_count(), 0.0
         nodes, centroids = self.doubles(0), self.centroids()
+        self._store_means()
         for at in range(count):
             nodes[2 * at] = centroids[2 * at]
             nodes[2 * at + 1] = max(centroids[2 * at + 1] - before, 1.0)  # An inexact total can hide a node.
@@ -123,8 +137,25 @@ class Sketch(DoubleArray):
         return self._nodes()[2 * self.count - 2 if is_largest else 0]
 
     def centroids(self) -> Doubles:
-        """Call centroid_count() first."""
+        """Call centroid_count() first, and read the means through mean()."""
         return self.doubles(2 * self.room)
+
+    def mean(self, at: int) -> float:
+        centroids = self.centroids()
+        if self._lazy_nodes:
+            first, last = int(centroids[2 * at - 2] + 1 if at else 0.0), int(centroids[2 * at])
+            if last - first < self._lazy_nodes:
+                self._lazy_nodes -= last - first
+                return _mean_of(self.doubles(0), first, last)
+            self._store_means()
+        return centroids[2 * at]
+
+    def _store_means(self) -> None:
+        nodes, centroids, first = self.doubles(0), self.centroids(), 0
+        for at in range(self._centroids if self._lazy_nodes else 0):
+            last = int(centroids[2 * at])
+            centroids[2 * at], first = _mean_of(nodes, first, last), last + 1
+        self._lazy_nodes = 0
 
     def centroid_count(self) -> int:
         """Brings the centroids up to date."""
@@ -141,7 +172,7 @@ class Sketch(DoubleArray):
         return self.doubles(0)
 
     def _combine(self, scale: float) -> bool:
-        """Computes the centroids, unless there would be too many.
+        """Groups the nodes into centroids, unless there would be too many.
 
         A centroid takes nodes while its scaled weight is at most q * (1 - q) at both of its ends, where q is
         the quantile. That is the paper's scale function k2. The order of the operations gives RedisBloom's
@@ -153,21 +184,21 @@ class Sketch(DoubleArray):
         while at <= last:
             if count == count_max:
                 return False
-            mean, weight = nodes[2 * at], nodes[2 * at + 1]
+            weight = nodes[2 * at + 1]
             limit = _spread(before / total) if at else -1.0
             at += 1
             while at < last:
                 grown = weight + nodes[2 * at + 1]
                 if grown * scale > limit or grown * scale > _spread((before + grown) / total):
                     break
-                mean, weight = _joint_mean(mean, nodes[2 * at], nodes[2 * at + 1], grown), grown
+                weight = grown
                 at += 1
             before += weight
-            centroids[2 * count], centroids[2 * count + 1] = mean, before
+            centroids[2 * count], centroids[2 * count + 1] = at - 1, before
             count += 1
             if not count & 4095:
                 handle_signals()
-        self._centroids = count
+        self._centroids, self._lazy_nodes = count, self.count
         return True
 
 
@@ -176,9 +207,14 @@ def _spread(quantile: float) -> float:
     return max(quantile * (1 - quantile), 1e-18)
 
 
-def _joint_mean(low: float, high: float, high_weight: float, weight: float) -> float:
-    mean = low + (high - low) * high_weight / weight
-    return mean if mean <= high else between(low, high, high_weight / weight)
+def _mean_of(nodes: Doubles, first: int, last: int) -> float:
+    mean, total = nodes[2 * first], nodes[2 * first + 1]
+    for at in range(first + 1, last + 1):
+        high, weight = nodes[2 * at], nodes[2 * at + 1]
+        total += weight
+        moved = mean + (high - mean) * weight / total
+        mean = moved if moved <= high else between(mean, high, weight / total)
+    return mean
 
 
 def between(low: float, high: float, share: float) -> float:
