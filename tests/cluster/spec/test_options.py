@@ -44,6 +44,7 @@ def test_config_set_errors_match_redis(oracle: Oracle, value: str) -> None:
         except ChangeRefused as refusal:
             ours = f"ERR CONFIG SET failed (possibly related to argument '{name}') - {refusal}".encode()
         ours = ours.replace(b"tmdnoc'", b"tmdn'")  # Redis 8.2 added the event classes o and c.
+        ours = ours.replace(b" volatile-lrm,", b"").replace(b" allkeys-lrm,", b"")  # These came in Redis 8.6.
         assert ours.removesuffix(OWN_CHOICE) == theirs, name
 
 
