@@ -3,20 +3,28 @@
 from __future__ import annotations
 
 from heapq import nlargest
+from operator import itemgetter
 from random import Random
-from typing import Final
+from typing import Final, NamedTuple
 
 from starling.cluster.server.host import Host
 from starling.cluster.server.statistics import truncated
 from starling.cluster.store.clock import Clock
+from starling.cluster.store.values.signals import handle_signals
 from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.types import Reply
 from starling.protocol.resp.writer import encoded
-from starling.protocol.values import value
 
 KEPT_KEYS: Final = 512
 KEY_BYTES_MAX: Final = 1024
 """Longer keys are truncated as in SLOWLOG."""
+
+
+class _Counter:
+    """A key's rank, and its weight since it was added, which is never too high."""
+
+    def __init__(self, rank: float) -> None:
+        self.rank, self.weight = rank, 0.0
 
 
 class Ranking:
@@ -27,59 +35,53 @@ class Ranking:
     """
 
     def __init__(self) -> None:
-        self._counters: dict[bytes, list[float]] = {}
-        """Each key's rank, and its weight since it was added, which is never too high."""
+        self._counters: dict[bytes, _Counter] = {}
         self._floor = 0.0
 
     def add(self, key: bytes, weight: float) -> None:
-        if (counter := self._counters.get(key)) is not None:
-            counter[0] += weight
-            counter[1] += weight
-            return
-        if len(self._counters) == 2 * KEPT_KEYS:
-            ranked = sorted(self._counters.items(), key=lambda each: each[1], reverse=True)
-            self._counters, self._floor = dict(ranked[:KEPT_KEYS]), ranked[KEPT_KEYS][1][0]
-        self._counters[key] = [self._floor + weight, weight]
+        if (counter := self._counters.get(key)) is None:
+            if len(self._counters) == 2 * KEPT_KEYS:
+                self._drop_half()
+            counter = self._counters[key] = _Counter(self._floor)
+        counter.rank += weight
+        counter.weight += weight
+
+    def _drop_half(self) -> None:
+        floor = self._floor = sorted([each.rank for each in self._counters.values()])[KEPT_KEYS - 1]
+        self._counters = {key: each for key, each in self._counters.items() if each.rank > floor}
+        handle_signals()  # One command may have millions of keys.
 
     def top(self, count: int) -> list[tuple[bytes, float]]:
         """Returns the heaviest keys with their weights, in descending order."""
-        weights = ((key, weight) for key, (_, weight) in self._counters.items())
-        return nlargest(count, weights, key=lambda each: each[1])
+        return nlargest(count, [(key, each.weight) for key, each in self._counters.items()], itemgetter(1))
 
 
 class Metric:
-    """One kind of cost. `totals` has its sums for "all" slots, "selected" slots and "sampled" commands."""
+    """One kind of cost, with its sums for all slots, the selected slots, and the sampled commands in them."""
 
     def __init__(self, *, is_ranked: bool) -> None:
-        self.totals: dict[str, float] = dict.fromkeys(("all", "selected", "sampled"), 0.0)
+        self.total = self.selected = self.sampled = 0.0
         self.ranking = Ranking() if is_ranked else None
 
-    def add(self, cost: int, call: _Call) -> None:
+    def add(self, cost: float, key_count: int, selected_keys: list[bytes], is_sampled: bool) -> None:
         """Divides a command's cost evenly among its keys."""
-        share = cost / call.key_count
-        self.totals["all"] += cost
-        self.totals["selected"] += share * len(call.selected)
-        if call.is_sampled:
-            self.totals["sampled"] += share * len(call.selected)
+        share = cost / key_count
+        self.total += cost
+        self.selected += share * len(selected_keys)
+        if is_sampled:
+            self.sampled += share * len(selected_keys)
             if self.ranking is not None:
-                for key in call.selected:
-                    self.ranking.add(key, share)
+                for key in selected_keys:
+                    self.ranking.add(
+                        truncated(key, KEY_BYTES_MAX) if len(key) > KEY_BYTES_MAX else key, share
+                    )
 
 
-@value
-class _Call:
-    client_id: int
-    key_count: int
-    selected: list[bytes]
-    is_sampled: bool
-
-
-@value
-class Tracking:
+class Tracking(NamedTuple):
     """The options of HOTKEYS START. A `duration_s` of 0 and empty `slots` mean no limit."""
 
     metrics: frozenset[bytes]
-    count: int = 10
+    top_count: int = 10
     duration_s: int = 0
     sample_ratio: int = 1
     slots: frozenset[int] = frozenset()
@@ -95,38 +97,40 @@ class HotKeys:
         self._is_active = True
         self.started_unix_ms = clock.now_ms
         self._started = self._ended = self._times_ms()
-        self._unanswered: _Call | None = None
+        self._ends_ms = self._started[0] + 1000 * options.duration_s if options.duration_s else 0
+        self._slots, self._ratio = options.slots, options.sample_ratio
+        self._keys: list[bytes] | None = None
+        """The selected keys of the latest command, until its reply is counted."""
+        self._client_id, self._key_count, self._is_sampled = 0, 0, False
 
     def add_call(self, client_id: int, keys: list[bytes], spent_ns: int, request_bytes: int) -> None:
         """Counts a command that has ended. As in Redis, one without keys does not count."""
-        self._unanswered = None
+        self._keys = None
         if not (keys and self.is_tracking()):
             return
-        slots, ratio = self.options.slots, self.options.sample_ratio
-        selected = [truncated(key, KEY_BYTES_MAX) for key in keys if not slots or key_slot(key) in slots]
-        call = _Call(client_id, len(keys), selected, ratio == 1 or self._random.random() * ratio < 1)
-        self.cpu_ns.add(spent_ns, call)
-        self.net_bytes.add(request_bytes, call)
-        self._unanswered = call
+        self._client_id, self._key_count = client_id, len(keys)
+        self._keys = [key for key in keys if key_slot(key) in self._slots] if self._slots else keys
+        self._is_sampled = self._ratio == 1 or self._random.random() * self._ratio < 1
+        self.cpu_ns.add(spent_ns, self._key_count, self._keys, self._is_sampled)
+        self.net_bytes.add(request_bytes, self._key_count, self._keys, self._is_sampled)
 
     def add_reply(self, client_id: int, size_bytes: int) -> None:
         """Counts the reply to the latest command, whose size is known only once it has been encoded."""
-        if (call := self._unanswered) is not None and call.client_id == client_id:
-            self._unanswered = None
-            self.net_bytes.add(size_bytes, call)
+        if self._keys is not None and self._client_id == client_id:
+            self.net_bytes.add(size_bytes, self._key_count, self._keys, self._is_sampled)
+            self._keys = None
 
     def add_queued_reply(self, client_id: int, reply: Reply, protocol: int) -> None:
         """Counts a reply inside a transaction, which the connection encodes only as a whole."""
-        if self._unanswered is not None:
+        if self._keys is not None:
             self.add_reply(client_id, len(encoded(reply, protocol)))
 
     def stop(self) -> None:
-        self._is_active, self._ended, self._unanswered = False, self._times_ms(), None
+        self._is_active, self._ended, self._keys = False, self._times_ms(), None
 
     def is_tracking(self) -> bool:
         """Stops first if the duration has passed."""
-        limit_ms = 1000 * self.options.duration_s
-        if self._is_active and 0 < limit_ms <= self._clock.monotonic_ms() - self._started[0]:
+        if self._is_active and 0 < self._ends_ms <= self._clock.monotonic_ms():
             self.stop()
         return self._is_active
 

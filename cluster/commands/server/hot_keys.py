@@ -19,7 +19,7 @@ from starling.protocol.resp.types import OK, Reply
 
 _METRICS = (b"CPU", b"NET")
 _NUMBERS = {
-    b"COUNT": ("count", 64, "ERR COUNT must be between 1 and 64"),
+    b"COUNT": ("top_count", 64, "ERR COUNT must be between 1 and 64"),
     b"DURATION": ("duration_s", 1_000_000, "ERR DURATION must be between 1 and 1000000"),
     b"SAMPLE": ("sample_ratio", 2**31 - 1, "ERR SAMPLE ratio must be positive"),
 }
@@ -84,19 +84,19 @@ def hotkeys_get(ctx: Context) -> Reply:
     }
     for metric, pattern, unit in ((cpu, b"%b-us", 1000), (net, b"net-bytes-%b", 1)):
         if options.slots and options.sample_ratio > 1:
-            fields[pattern % b"sampled-commands-selected-slots"] = round(metric.totals["sampled"] / unit)
+            fields[pattern % b"sampled-commands-selected-slots"] = round(metric.sampled / unit)
         if options.slots:
-            fields[pattern % b"all-commands-selected-slots"] = round(metric.totals["selected"] / unit)
-        fields[pattern % b"all-commands-all-slots"] = round(metric.totals["all"] / unit)
+            fields[pattern % b"all-commands-selected-slots"] = round(metric.selected / unit)
+        fields[pattern % b"all-commands-all-slots"] = round(metric.total / unit)
     duration_ms, user_ms, system_ms = hot.spent_ms()
     fields |= {b"collection-start-time-unix-ms": hot.started_unix_ms, b"collection-duration-ms": duration_ms}
     if cpu.ranking is not None:
         fields |= {b"total-cpu-time-user-ms": user_ms, b"total-cpu-time-sys-ms": system_ms}
     if net.ranking is not None:
-        fields[b"total-net-bytes"] = round(net.totals["sampled"])
+        fields[b"total-net-bytes"] = round(net.sampled)
     for metric, name, unit in ((cpu, b"by-cpu-time-us", 1000), (net, b"by-net-bytes", 1)):
         if metric.ranking is not None:
-            top = metric.ranking.top(options.count)
+            top = metric.ranking.top(options.top_count)
             fields[name] = [each for key, weight in top for each in (key, round(weight / unit))]
     return [fields]
 

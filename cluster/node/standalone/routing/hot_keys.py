@@ -31,7 +31,7 @@ def hot_keys(survey: Survey, name: str, argv: list[bytes], protocol: int) -> Pro
         return (results or replies)[0]
     own = survey.tunnels.server.hot_keys
     reports = [_fields(decode(each)[0]) for each in results]
-    return to_pieces([_merged(reports, own.options.count if own is not None else 0)], protocol)
+    return to_pieces([_merged(reports, own.options.top_count if own is not None else 0)], protocol)
 
 
 def _fields(report: Any) -> dict[bytes, Any]:
