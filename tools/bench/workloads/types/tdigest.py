@@ -35,7 +35,7 @@ class Digests(Dataset):
             yield (b"TDIGEST.ADD", key, *map(self.value, numbers[start : start + 250]))
 
 
-_SMALL = {"20": Digests("tdigest", 2000, 20, siblings=2)}
+_SMALL: dict[str, Dataset] = {"20": Digests("tdigest", 2000, 20, siblings=2)}
 _SIZES = _SMALL | {
     "2k": Digests("tdigest", 100, 2000, siblings=2),
     "20k": Digests("tdigest", 10, 20_000, siblings=2, compression=1000),
