@@ -27,7 +27,3 @@ def store_empty(ctx: Context, key: bytes, plan: Blueprint) -> BloomFilter:
         raise CommandError(NO_MEMORY) from None
     ctx.db.put(key, bloom)
     return bloom
-
-
-def wrong_arity(ctx: Context) -> CommandError:
-    return CommandError(b"ERR wrong number of arguments for '%b' command" % ctx.argv[0].lower())

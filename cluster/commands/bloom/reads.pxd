@@ -1,12 +1,12 @@
 cimport cython
 
 from starling.cluster.commands.bloom.access cimport existing
+from starling.cluster.commands.bloom.common cimport info_reply
 from starling.cluster.server.context cimport Context
 from starling.cluster.store.bloom.layout cimport header_of, layers_of
 from starling.cluster.store.bloom.membership cimport contains, item_count, totals
 from starling.cluster.store.bloom.value_type cimport BloomFilter
 
-cdef list _UNFILLED
 cdef Py_ssize_t _FILTER_BYTES, _LAYER_BYTES
 
 
@@ -17,7 +17,7 @@ cdef bint _exists(Context ctx, bytes key, bytes item) except -1
 cdef list _each_exists(Context ctx, bytes key, tuple items)
 @cython.locals(bloom=BloomFilter)
 cdef object _card(Context ctx, bytes key)
-@cython.locals(size=Py_ssize_t, layers=Py_ssize_t, at=Py_ssize_t, values=list, reply=list)
+@cython.locals(size=Py_ssize_t, layers=Py_ssize_t, at=Py_ssize_t, values=list)
 cdef object _info(Context ctx, bytes key, tuple args)
 @cython.locals(lines=list)
 cdef list _debug(Context ctx, bytes key)

@@ -2,21 +2,18 @@
 
 from __future__ import annotations
 
-from starling.cluster.commands.bloom.access import existing, wrong_arity
+from starling.cluster.commands.bloom.access import existing
+from starling.cluster.commands.bloom.common import info_reply, titles, wrong_arity
 from starling.cluster.server.context import Context
 from starling.cluster.spec.errors import CommandError
 from starling.cluster.store.bloom.layout import HASH_64, NONSCALING, header_of, layers_of
 from starling.cluster.store.bloom.membership import contains, item_count, totals
 from starling.cluster.store.bloom.value_type import BloomFilter
 from starling.cluster.store.values.signals import handle_signals
-from starling.protocol.resp.types import MapReply, Reply, Status
+from starling.protocol.resp.types import MapReply, Reply
 
 _FIELDS = [b"capacity", b"size", b"filters", b"items", b"expansion"]
-_TITLES = [
-    Status(title)
-    for title in (b"Capacity", b"Size", b"Number of filters", b"Number of items inserted", b"Expansion rate")
-]
-_UNFILLED: list[Reply] = [each for title in _TITLES for each in (title, None)]
+_TITLES = titles(b"Capacity", b"Size", b"Number of filters", b"Number of items inserted", b"Expansion rate")
 _FILTER_BYTES, _LAYER_BYTES = 32, 64
 """What RedisBloom adds to the size for its own structures."""
 _LAYER_TEXT = b"bytes:%d bits:%d hashes:%d hashwidth:%d capacity:%d size:%d ratio:%g"
@@ -75,16 +72,19 @@ def _info(ctx: Context, key: bytes, args: tuple[bytes, ...]) -> Reply:
     _, layers, flags, expansion = header_of(data)
     capacity, size = totals(data)
     size += _FILTER_BYTES + layers * _LAYER_BYTES
-    values = [capacity, size, layers, item_count(data), None if flags & NONSCALING else expansion]
+    values: list[Reply] = [
+        capacity,
+        size,
+        layers,
+        item_count(data),
+        None if flags & NONSCALING else expansion,
+    ]
     if not args:
-        reply = _UNFILLED[:]
-        for at in range(len(values)):
-            reply[2 * at + 1] = values[at]
-        return MapReply(reply) if ctx.session.protocol == 3 else reply
+        return info_reply(ctx, _TITLES, values)
     if args[0].lower() not in _FIELDS:
         raise CommandError("Invalid information value")
     at = _FIELDS.index(args[0].lower())
-    return MapReply([_TITLES[at], values[at]]) if ctx.session.protocol == 3 else [values[at]]
+    return MapReply([_TITLES[2 * at], values[at]]) if ctx.session.protocol == 3 else [values[at]]
 
 
 def _debug(ctx: Context, key: bytes) -> list[Reply]:

@@ -3,6 +3,7 @@ cimport cython
 from starling.cluster.commands.allocations cimport allocation_refusal, check_allocation
 from starling.cluster.commands.arguments cimport float64
 from starling.cluster.commands.bloom.access cimport store_empty
+from starling.cluster.commands.bloom.common cimport is_client
 from starling.cluster.commands.tokens cimport int64, is_option
 from starling.cluster.server.context cimport Context
 from starling.cluster.store.bloom.membership cimport add, contains, item_count, totals
@@ -19,7 +20,6 @@ cdef object _reserve(Context ctx, bytes key, object rate_text, object capacity_t
     at=Py_ssize_t, name=bytes, bloom=BloomFilter,
 )
 cdef object _insert(Context ctx, bytes key, tuple args)
-cdef bint _is_client(Context ctx) except -1
 cdef BloomFilter _create(Context ctx, bytes key, double error_rate, object capacity, object expansion, bint scales)
 @cython.locals(bloom=BloomFilter)
 cdef BloomFilter _found_or_default(Context ctx, bytes key)

@@ -6,15 +6,10 @@ from functools import lru_cache
 
 from starling.cluster.commands.allocations import allocation_refusal, check_allocation
 from starling.cluster.commands.arguments import float64
-from starling.cluster.commands.bloom.access import (
-    NO_MEMORY,
-    NOT_FOUND,
-    store_empty,
-    wrong_arity,
-)
+from starling.cluster.commands.bloom.access import NO_MEMORY, NOT_FOUND, store_empty
+from starling.cluster.commands.bloom.common import is_client, wrong_arity
 from starling.cluster.commands.tokens import int64, is_option
 from starling.cluster.server.context import Context
-from starling.cluster.session.session import Kind
 from starling.cluster.spec.errors import CommandError
 from starling.cluster.store.bloom.layout import (
     EXACT_SIZE,
@@ -73,12 +68,12 @@ def _reserve(
         at = names.index(b"expansion") + 1
         if at == len(args):
             raise CommandError("ERR no expansion")
-        if not scales and args[at] != b"0" and _is_client(ctx):
+        if not scales and args[at] != b"0" and is_client(ctx):
             raise CommandError("Nonscaling filters cannot expand")
         expansion = int64(args[at], "ERR bad expansion")
-        if _is_client(ctx) and expansion < 0:
+        if is_client(ctx) and expansion < 0:
             raise CommandError("ERR expansion should be greater or equal to 1")
-        if _is_client(ctx) and expansion > _EXPANSION_MAX:
+        if is_client(ctx) and expansion > _EXPANSION_MAX:
             raise CommandError("ERR bad expansion")
     if ctx.db.typed_for_write(key, BloomFilter) is not None:
         raise CommandError("ERR item exists")
@@ -112,7 +107,7 @@ def _insert(ctx: Context, key: bytes, args: tuple[bytes, ...]) -> Reply:
         at += 1
     if at + 1 >= len(args):
         raise wrong_arity(ctx)
-    if not 0 < error_rate < 1 or capacity < 1 or (not 0 <= expansion <= _EXPANSION_MAX and _is_client(ctx)):
+    if not 0 < error_rate < 1 or capacity < 1 or (not 0 <= expansion <= _EXPANSION_MAX and is_client(ctx)):
         raise CommandError("Bad argument received")
     bloom = ctx.db.typed_for_write(key, BloomFilter)
     if bloom is None:
@@ -120,11 +115,6 @@ def _insert(ctx: Context, key: bytes, args: tuple[bytes, ...]) -> Reply:
             raise CommandError(NOT_FOUND)
         bloom = _create(ctx, key, error_rate, capacity, expansion, scales)
     return _add_all(ctx, key, bloom, args, at + 1)
-
-
-def _is_client(ctx: Context) -> bool:
-    """A request that a primary has executed must not fail here."""
-    return ctx.client.kind is not Kind.PRIMARY
 
 
 def _create(
@@ -157,7 +147,7 @@ def _add_one(ctx: Context, key: bytes, item: bytes) -> Reply:
     reply = _add(ctx, _found_or_default(ctx, key), item)
     if reply is True:
         ctx.changed(key, b"bf.add")
-    elif reply is not False and not _is_client(ctx):
+    elif reply is not False and not is_client(ctx):
         return False  # RedisBloom also replicates the requests that a full filter has refused.
     return reply
 

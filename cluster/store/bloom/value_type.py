@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from hashlib import sha1
-from sys import getsizeof
 
+from starling.cluster.store.bloom.allocations import allocations
 from starling.cluster.store.bloom.layout import (
     HEADER,
     LAYER,
@@ -25,7 +25,6 @@ from starling.protocol.rdb.module_data import Field, SavedField, as_double
 from starling.protocol.value_types import DeclaredValue, ValueType, declare
 
 _PIECE_BYTES = 128 << 10
-_EMPTY_BYTES = getsizeof(bytearray())
 
 
 class BloomFilter(DeclaredValue):
@@ -119,10 +118,6 @@ def _commands(bloom: BloomFilter, key: bytes) -> Iterator[list[bytes]]:
             yield [b"BF.LOADCHUNK", key, b"%d" % (offset + 1), chunk]
 
 
-def _allocations(bloom: BloomFilter, _samples: int) -> list[tuple[int, float]]:
-    return [(getsizeof(bloom), 1), (_EMPTY_BYTES, 1), (getsizeof(bloom.root) - _EMPTY_BYTES, 1)]
-
-
 declare(
     BloomFilter,
     ValueType(
@@ -134,7 +129,7 @@ declare(
         copy=lambda bloom: BloomFilter(bloom.root.copy()),
         digest=lambda bloom: sha1(bloom.root, usedforsecurity=False).digest(),
         matches=lambda bloom, other: bloom.root == other.root,
-        size=_allocations,
+        size=lambda bloom, _samples: allocations([bloom], [bloom.root]),
         # The root is one allocation, which the store frees and moves by itself.
         free=lambda _bloom, _count: iter(()),
         defragment=lambda _bloom, _mover, _position: True,

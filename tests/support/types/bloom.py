@@ -1,11 +1,7 @@
 """Random requests for Bloom filters, and payloads in the formats of earlier RedisBloom releases."""
 
-from random import Random
-
 from starling.cluster.store.bloom.layout import new_layer
-from starling.protocol.rdb import codes
-from starling.protocol.rdb.module_data import module_id, write_fields
-from starling.protocol.rdb.writer import Writer
+from tests.support.redisbloom import FamilyRequests, module_payload
 
 KEYS = (b"{b}1", b"{b}2", b"{b}3")
 TEXT_KEY = b"{b}text"
@@ -13,17 +9,11 @@ WEIGHTS = {
     "ADD": 12, "MADD": 10, "INSERT": 10, "EXISTS": 6, "MEXISTS": 5, "RESERVE": 6,
     "CARD": 2, "INFO": 4, "DEBUG": 2, "SCANDUMP": 3, "LOADCHUNK": 3,
 }  # fmt: skip
-_BAD_NUMBERS = "0 -1 x 1.5 '' +1 1 inf nan 9223372036854775808"
 FILL = "BF.INSERT <key> CAPACITY 2 ITEMS <item> <item> <item>"
 
 
 def payload(version, fields):
-    writer = Writer(True, 10)
-    writer.byte(codes.MODULE_2)
-    writer.length(module_id(b"MBbloom--", version))
-    for _ in write_fields(writer, fields):
-        pass
-    return writer.payload(10)
+    return module_payload(b"MBbloom--", version, fields)
 
 
 def early_payload(version, capacity, error_rate, flags):
@@ -37,22 +27,14 @@ def early_payload(version, capacity, error_rate, flags):
     return payload(version, [*header, *numbers, bytes(size), 0])
 
 
-class Requests(Random):
-    def one_of(self, values):
-        return self.choice(values.split()).strip("'").encode()
-
-    def number(self, values):
-        return self.one_of(_BAD_NUMBERS if self.random() < 0.08 else values)
+class Requests(FamilyRequests):
+    keys, text_key, weights = KEYS, TEXT_KEY, {f"BF.{name}": weight for name, weight in WEIGHTS.items()}
 
     def rate(self):
         return b"%.3g" % self.uniform(1e-4, 0.9) if self.random() < 0.5 else self.number("0.01 .5 1e-9 1e-40")
 
     def capacity(self):
         return self.number("1 2 3 5 10 20 100 777")
-
-    def items(self, most):
-        numbers = (self.randrange(300) for _ in range(self.randint(1, most)))
-        return [Random(number).randbytes(number % 23) for number in numbers]
 
     def options(self, most, *names):
         values = {
@@ -79,13 +61,9 @@ class Requests(Random):
                 self.choice((0, 1, 4, 5)),
             )
             return [b"RESTORE", self.choice(KEYS), b"0", early_payload(*shape), b"REPLACE"]
-        (name,) = self.choices([*WEIGHTS], [*WEIGHTS.values()])
-        argv = [b"BF." + name.encode(), key, *self._arguments(name)]
-        if self.random() < 0.04:
-            return argv[: self.randrange(1, len(argv))] if self.random() < 0.6 else [*argv, b"more"]
-        return argv
+        return self.command(key)
 
-    def _arguments(self, name):
+    def arguments(self, name):
         match name:
             case "ADD" | "EXISTS":
                 return self.items(1)
