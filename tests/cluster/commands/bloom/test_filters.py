@@ -60,21 +60,18 @@ def test_scripts_get_integers(local):
 
 
 def test_the_category_has_all_commands(local):
-    names = local.call("COMMAND", "LIST", "FILTERBY", "MODULE", "bf")
+    names = [each for each in local.call("COMMAND", "LIST", "FILTERBY", "MODULE", "bf") if each[:3] == b"bf."]
     assert len(names) == 11 and sorted(local.call("ACL", "CAT", "bloom")) == sorted(names)
 
 
-def test_the_other_probabilistic_types_are_refused_by_name(local):
-    for name in (b"CF.ADD", b"CMS.INCRBY", b"TOPK.ADD", b"TDIGEST.ADD", b"TS.ADD", b"VADD"):
-        assert local.call(name, "k", 1).startswith(b"ERR unknown command '%b'" % name)
-
-
-def test_the_examples_of_the_guide():
-    local, text = Local(), (Path(__file__).parents[4] / "docs" / "bloom.md").read_text()
+@pytest.mark.parametrize("page", ["bloom.md", "sketches.md"])
+def test_the_examples_of_the_guide(page):
+    local, text = Local(), (Path(__file__).parents[4] / "docs" / page).read_text()
     examples = re.findall(r"^> (.*)\n((?:[^>`].*\n)+)", text, re.M)
     assert examples
     for request, shown in examples:
-        assert re.findall(r"^[:+](\w+)", local.raw(*request.split()).decode(), re.M) == shown.split()
+        reply = local.raw(*request.split()).decode().replace("$-1", "(nil)")
+        assert [line.lstrip(":+") for line in reply.split() if line[0] not in "*$"] == shown.split()
 
 
 def test_the_category_grants_the_commands(local):

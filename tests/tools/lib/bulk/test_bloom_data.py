@@ -133,16 +133,6 @@ def test_import(kind, launch, tmp_path, starling, before):  # noqa: F811
         assert filters(*cluster.primaries()) == wanted and len(wanted) == 8
 
 
-@pytest.mark.modules
-def test_an_import_names_the_other_probabilistic_types(launch, tmp_path, starling):
-    source = launch_with_module(launch, MODULE, config="")
-    source.run("CF.ADD cuckoo a", "CMS.INITBYDIM sketch 5 5", "TOPK.RESERVE top 1", "TDIGEST.CREATE digest")
-    with Cluster(tmp_path / "target", replicas=0, **OPTIONS) as cluster:
-        output = starling("import", source.address, Side(cluster.nodes).address, "--yes", code=1)
-    assert "CF.ADD" in output
-    assert any(name in output for name in ("MBbloomCF", "CMSk-TYPE", "TopK-TYPE", "TDIS-TYPE"))
-
-
 def test_filters_count_toward_maxmemory_and_are_freed(launch):
     node = launch(STARLING)
     used = int(node.info("memory", "used_memory"))
