@@ -1,7 +1,8 @@
-"""The one place to declare a value type beyond Redis's own. This is not a public interface.
+"""The one place to declare a value type beyond Redis 7's. This is not a public interface.
 
-Clients and other servers see such a type as that of a Redis module. The declarations are kept in this
-lowest layer because the RDB code, the store, ACLs and the tools all read them. See docs/internals/storage.md.
+Clients and other servers see such a type as that of a Redis module, unless it has an RDB type of its own. The
+declarations are kept in this lowest layer because the RDB code, the store, ACLs and the tools all read them.
+See docs/internals/storage.md.
 """
 
 from __future__ import annotations
@@ -10,8 +11,9 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from importlib import import_module
 from typing import Any, NamedTuple, Protocol
 
-from starling.protocol.rdb import codes
+from starling.protocol.rdb import codes, versions
 from starling.protocol.rdb.module_data import Field, Loading, SavedField, module_id, write_fields
+from starling.protocol.rdb.source import Source
 from starling.protocol.rdb.writer import Writer
 
 
@@ -40,6 +42,38 @@ class KnownType(NamedTuple):
     events: Sequence[bytes]
     event_class: str = "d"
     """The letter of its keyspace events in `notify-keyspace-events`."""
+    rdb_type: int = codes.MODULE_2
+    """Any other number is one of Redis's, and needs an OwnFormat."""
+    rdb_since: int = versions.REDIS_7_0
+    """The RDB version that has added its own type. A file or payload with such a value gets this version."""
+
+
+class OwnFormat(NamedTuple):
+    """The RDB format of a type that is no module's: a header, and then elements that can be read in parts.
+
+    A value with the header and some of the elements is a *piece*. The tools carry a large value in pieces.
+    """
+
+    begin: Callable[[Source], tuple[Any, int]]
+    """Reads the header. Returns a value without elements, and their number. Raises CorruptPayload."""
+    add: Callable[[Any, Source, int], int]
+    """Adds as many of so many elements as have arrived, and returns the number of the others."""
+    write: Callable[[Any, Writer], Iterator[None]]
+    """Yields after each chunk of output."""
+    count: Callable[[Any], int]
+    """Returns the number of elements, as `count_command` does."""
+    first: Callable[[Any], DeclaredValue]
+    """Returns the piece that has only the first element."""
+    strings: Callable[[Any], Iterator[bytes]]
+    lookups: Callable[[Any, bytes], Iterator[tuple[list[bytes], object]]]
+    """Yields the requests that read a piece back from a key, each with the expected reply in RESP2."""
+    count_command: str
+    piece_commands: str
+    """The names of those in `lookups` and in the type's `commands`, which must add a piece to a key."""
+
+
+def _no_module_data(*_args: Any) -> Any:
+    raise TypeError("the type has a format of its own")
 
 
 class ValueType(NamedTuple):
@@ -47,13 +81,6 @@ class ValueType(NamedTuple):
 
     name: bytes
     """That of its KnownType."""
-    rdb_version: int
-    """The encoding version of what `save` returns."""
-    readable_versions: tuple[int, ...]
-    load: Callable[[int, list[Field]], DeclaredValue]
-    """Builds a value from an encoding version and untrusted module data, or raises CorruptPayload."""
-    save: Callable[[Any], Iterable[SavedField]]
-    """Returns the fields of its module data."""
     copy: Callable[[Any], DeclaredValue]
     digest: Callable[[Any], bytes]
     """Returns what digests cover: all content, in a form that is the same on a primary and its replicas."""
@@ -68,8 +95,17 @@ class ValueType(NamedTuple):
 
     It keeps its position in the list, which starts empty. The value may be another one by the next step.
     """
+    rdb_version: int = 0
+    """The encoding version of what `save` returns."""
+    readable_versions: tuple[int, ...] = ()
+    load: Callable[[int, list[Field]], DeclaredValue] = _no_module_data
+    """Builds a value from an encoding version and untrusted module data, or raises CorruptPayload."""
     loader: Callable[[int], Loading[DeclaredValue]] | None = None
     """Like `load`, in steps, for a large value in an RDB file or a full sync."""
+    save: Callable[[Any], Iterable[SavedField]] = _no_module_data
+    """Returns the fields of its module data."""
+    own_format: OwnFormat | None = None
+    """Takes the place of the five fields above."""
     commands: Callable[[Any, bytes], Iterator[list[bytes]]] | None = None
     """Yields short commands that create a large value at a missing key. Without it, one RESTORE does."""
     checks_size: bool = False
@@ -117,7 +153,8 @@ class DeclaredValue:
         return None
 
     def rdb_type(self, _version: int) -> int:
-        return codes.MODULE_2
+        declared = self.value_type()
+        return codes.MODULE_2 if declared.own_format is None else KNOWN[declared.name].rdb_type
 
     def write_rdb(self, writer: Writer) -> None:
         for _ in self.write_in_steps(writer):
@@ -125,6 +162,8 @@ class DeclaredValue:
 
     def write_in_steps(self, writer: Writer) -> Iterator[None]:
         declared = self.value_type()
+        if declared.own_format is not None:
+            return declared.own_format.write(self, writer)
         writer.length(module_id(declared.name, declared.rdb_version))
         return write_fields(writer, declared.save(self))
 
@@ -133,11 +172,15 @@ KNOWN: dict[bytes, KnownType] = {}
 """All types by name. Each has a package in cluster/store/, which calls announce() when it is imported."""
 DECLARED: dict[type, ValueType] = {}
 """The declarations of the types that have been loaded, by the class of their values."""
+BY_RDB_TYPE: dict[int, KnownType] = {}
+"""The types that have an RDB type of their own."""
 _BY_NAME: dict[str, ValueType] = {}
 
 
 def announce(known: KnownType) -> None:
     KNOWN[known.name] = known
+    if known.rdb_type != codes.MODULE_2:
+        BY_RDB_TYPE[known.rdb_type] = known
 
 
 def declare(kind: type[DeclaredValue], declared: ValueType) -> None:
@@ -152,6 +195,26 @@ def declared_type(name: str, version: int | None = None) -> ValueType | None:
         import_module(known.source)
     declared = _BY_NAME[name]
     return declared if version is None or version in declared.readable_versions else None
+
+
+def own_format(kind: int, version: int) -> OwnFormat | None:
+    """Loads the type that has this number in an RDB version, if any. Valkey numbers its types differently."""
+    if kind not in BY_RDB_TYPE or version >= versions.VALKEY_9:
+        return None
+    declared = declared_type(BY_RDB_TYPE[kind].name.decode())
+    return declared and declared.own_format
+
+
+def needed_version(value: object) -> int:
+    """Returns the RDB version without which a server cannot hold the value's own RDB type, or else 0."""
+    declared = DECLARED.get(type(value))
+    return 0 if declared is None or declared.own_format is None else KNOWN[declared.name].rdb_since
+
+
+def type_names(version: int) -> str:
+    """Names the own RDB types that a version has added, for a message."""
+    names = [each.name.decode() for each in BY_RDB_TYPE.values() if each.rdb_since == version]
+    return f"the type {' or '.join(names)}"
 
 
 def declared_categories() -> list[str]:

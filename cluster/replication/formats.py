@@ -5,6 +5,9 @@ its own encoding for hash field TTLs. Redis 8.6 and 8.8 have their own for idemp
 entries released by XNACK. Redis 8.8 and Valkey 9.1 have their own for stream values of three exact sizes. If
 the data came from one of these servers, it is saved for that server, so that the user can go back. The
 rdb-format directive overrides this.
+
+Only Redis 8.8's format has arrays. A file with one always gets that version, so that an older server refuses
+it by its header.
 """
 
 from __future__ import annotations
@@ -29,13 +32,16 @@ class Formats:
     """The choice of RDB versions.
 
     `origin` is the RDB version of the server that the data came from, if its format matters.
-    `field_expiry_offset` is the replication offset of the last write that set a hash field TTL, or 0.
+    `field_expiry_offset` is the replication offset of the last write that set a hash field TTL or is in
+    `version_offsets`, or 0. That has the offset of the last write that created a value which needs each RDB
+    version.
     """
 
     def __init__(self, options: ServerOptions) -> None:
         self._options = options
         self.origin = versions.REDIS_7_0
         self.field_expiry_offset = 0
+        self.version_offsets: dict[int, int] = {}
 
     @property
     def configured(self) -> int | None:
@@ -63,6 +69,10 @@ class Formats:
         if self.configured is not None:
             return self.configured
         return self.origin if self.origin in _ORIGINS and needs(self.origin) else versions.REDIS_7_0
+
+    def needed_from(self, offset: int) -> int:
+        """Returns the RDB version whose types a replica must have to apply the stream from `offset`, or 0."""
+        return max((version for version, last in self.version_offsets.items() if last >= offset), default=0)
 
     def may_be_misread(self, payload: bytes, replicas: Sequence[Replica]) -> bool:
         """Whether the readers of a propagated RESTORE may expect other listpack backlens than it has."""

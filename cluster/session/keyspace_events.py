@@ -37,7 +37,7 @@ _PREFIX: Final = b"__key"
 _KEYEVENT: Final = b"__keyevent@%d__:%b"
 _CHANNEL: Final = re.compile(rb"__key(space|event)@(0|[1-9][0-9]{0,9})__:")
 
-ALL: Final = "g$lshzxetd"
+ALL: Final = "g$lshzxetda"
 """The event class letters that "A" stands for in `notify-keyspace-events`."""
 
 

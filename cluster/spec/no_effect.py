@@ -51,8 +51,8 @@ _REASONS: Final = {
     "A corrupt AOF always stops the start. Repair it with `starling check-aof --fix`.": ""
     "aof-load-corrupt-tail-max-size",
     "SCAN and RANDOMKEY always delete the expired keys that they find.": "lazyexpire-nested-arbitrary-keys",
-    "Starling has no arrays or vector sets.": "array-slice-size array-sparse-kmax array-sparse-kmin "
-    "vset-force-single-threaded-execution",
+    "The layout of an array adapts to its elements.": "array-slice-size array-sparse-kmax array-sparse-kmin",
+    "Starling has no vector sets.": "vset-force-single-threaded-execution",
     "Starling does not collect these statistics.": "cluster-compatibility-sample-ratio "
     "key-memory-histograms commandlog-large-reply-max-len commandlog-large-request-max-len "
     "commandlog-reply-larger-than commandlog-request-larger-than",

@@ -462,12 +462,12 @@ class BufferLimits(Option[Limits]):
 class Events(Option[str]):
     """The event classes of notify-keyspace-events, kept in Redis's canonical order."""
 
-    _all = "g$lshzxetd"
+    _all = "g$lshzxetda"
 
     def parse(self, args: list[str]) -> str:
-        arg = _single(args).replace("a", "")  # Redis 8.8's class for arrays, which cannot exist here.
-        if any(letter not in "Ag$lshzxeKEtmdnoc" for letter in arg):
-            raise OptionError("Invalid event class character. Use 'Ag$lshzxeKEtmdnoc'.")
+        arg = _single(args)
+        if any(letter not in "Ag$lshzxeKEtmdnoca" for letter in arg):
+            raise OptionError("Invalid event class character. Use 'Ag$lshzxeKEtmdnoca'.")
         given = set(arg) | (set(self._all) if "A" in arg else set())
         classes = "A" if given >= set(self._all) else "".join(x for x in self._all if x in given)
         return classes + "".join(x for x in "ocKEmn" if x in given)

@@ -50,7 +50,7 @@ from starling.protocol.rdb.source import Source, open_payload
 from starling.protocol.rdb.streams import stream_kind
 from starling.protocol.rdb.versions import VALKEY_9, VALKEY_9_0, has_short_backlens
 from starling.protocol.rdb.writer import Writer
-from starling.protocol.value_types import DeclaredValue
+from starling.protocol.value_types import DECLARED, KNOWN, DeclaredValue, needed_version
 
 KEYS_PER_STEP = 32
 
@@ -165,6 +165,24 @@ def databases_need(databases: Sequence[Keyspace], version: int) -> bool:
         return False
     slots = (slot for database in databases for slot in database.slots if slot)
     return any(value_needs(entry.value, version) for slot in slots for _, entry in slot.read_items())
+
+
+def newest_value(databases: Sequence[Keyspace]) -> tuple[int, int, bytes] | None:
+    """Returns the highest needed_version() of any value, with the database and key of one that needs it.
+
+    This may visit all keys, but only once a type with its own RDB format has been used.
+    """
+    highest = max((KNOWN[each.name].rdb_since for each in DECLARED.values() if each.own_format), default=0)
+    found = None
+    for database in filter(Keyspace.stored_count, databases) if highest else ():
+        for slot in filter(None, database.slots):
+            for key, entry in slot.read_items():
+                version = needed_version(value_in(entry))
+                if version and (found is None or version > found[0]):
+                    found = version, database.index, key
+                    if version == highest:
+                        return found
+    return found
 
 
 def restore(

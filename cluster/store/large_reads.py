@@ -28,10 +28,11 @@ from starling.protocol.rdb.errors import CorruptPayload
 from starling.protocol.rdb.large_strings import read_string
 from starling.protocol.rdb.legacy import read_ziplist
 from starling.protocol.rdb.module_data import load_large_fields, read_id, read_large_fields
+from starling.protocol.rdb.own_formats import read_own
 from starling.protocol.rdb.partial_reads import Reading, arrived, counted
 from starling.protocol.rdb.source import Source
 from starling.protocol.rdb.stream_node import StreamNode
-from starling.protocol.value_types import declared_type
+from starling.protocol.value_types import declared_type, own_format
 
 _INTEGER_BYTES_MAX = 20
 
@@ -52,6 +53,8 @@ def read_large(limits: Limits, source: Source, kind: int, producers: bytes) -> R
         if declared.loader is not None:
             return (yield from load_large_fields(declared.loader(version), source))
         return declared.load(version, (yield from read_large_fields(source)))
+    if own := own_format(kind, source.version):
+        return (yield from read_own(source, own))
     value: Value
     if kind == codes.SET:
         value = yield from _set(source, limits)

@@ -19,6 +19,7 @@ from starling.protocol.rdb import codes
 from starling.protocol.rdb.encode import CHUNK_BYTES
 from starling.protocol.rdb.large_strings import write_string
 from starling.protocol.rdb.writer import Writer
+from starling.protocol.value_types import DeclaredValue
 
 LARGE_BYTES = 1 << 20
 
@@ -40,7 +41,7 @@ def write_large(writer: Writer, value: Any, kind: int) -> Iterator[None]:
         yield from write_string(writer, value)
     elif kind == codes.LIST_QUICKLIST_2:
         yield from value.storage().write_nodes(writer, writer.plain_bytes)
-    elif kind == codes.MODULE_2:
+    elif isinstance(value, DeclaredValue):
         yield from value.write_in_steps(writer)
     elif not value.is_converted():
         value.write_rdb(writer)  # A listpack cannot be split.

@@ -15,7 +15,7 @@ from typing import Final
 
 from starling.protocol.integers import parse_integer
 from starling.protocol.rdb import codes, foreign, producers, versions
-from starling.protocol.rdb.errors import CorruptPayload, UnsupportedType
+from starling.protocol.rdb.errors import CorruptPayload, UnexpectedEnd, UnsupportedType
 from starling.protocol.rdb.legacy import read_ziplist, read_zipmap
 from starling.protocol.rdb.module_data import read_fields, read_id
 from starling.protocol.rdb.packed import read_intset, read_listpack
@@ -31,7 +31,7 @@ from starling.protocol.rdb.records import (
 from starling.protocol.rdb.source import Source, open_payload
 from starling.protocol.rdb.streams import attach_producers, read_stream
 from starling.protocol.rdb.templates import Templates, read_template_hash
-from starling.protocol.value_types import DeclaredValue, declared_type
+from starling.protocol.value_types import DeclaredValue, declared_type, own_format
 
 _U64: Final = Struct("<Q")
 
@@ -88,8 +88,12 @@ def read_record(source: Source, kind: int, templates: Templates | None = None) -
         return reader(source)
     if kind in codes.TEMPLATE_HASHES and versions.has_templates(source.version):
         return read_template_hash(source, kind, templates or {})
-    if foreign.is_foreign(kind, source.version):
-        raise UnsupportedType(foreign.skip_value(source, kind))
+    if own := own_format(kind, source.version):
+        value: DeclaredValue
+        value, count = own.begin(source)
+        if own.add(value, source, count):
+            raise UnexpectedEnd
+        return value
     if name := foreign.new_type_name(kind, source.version):
         raise UnsupportedType(name)
     what = "pre-release module" if kind == codes.MODULE_PRE_GA else "unknown"

@@ -36,7 +36,7 @@ from starling.protocol.rdb.records import (
 )
 from starling.protocol.rdb.streams import detach_producers, stream_kind, write_stream, write_stream_in_steps
 from starling.protocol.rdb.writer import Writer
-from starling.protocol.value_types import DeclaredValue
+from starling.protocol.value_types import BY_RDB_TYPE, DeclaredValue
 
 _U64: Final = Struct("<Q")
 
@@ -61,6 +61,8 @@ def dump_payload(record: Record, *, compress: bool = True, version: int = RDB_VE
 
 def payload_version(kind: int, version: int) -> int:
     """Returns the version for the footer of a payload of the RDB type `kind`."""
+    if kind in BY_RDB_TYPE:
+        return BY_RDB_TYPE[kind].rdb_since
     # A server without field TTLs then rejects the payload by its version.
     oldest = versions.REDIS_7_4 if kind == codes.HASH_METADATA else RDB_VERSION
     return min(max(version, oldest), versions.VALKEY_9)

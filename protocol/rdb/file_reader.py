@@ -26,12 +26,13 @@ from starling.protocol.rdb.errors import (
     UnsupportedPayload,
 )
 from starling.protocol.rdb.file_records import AuxField, FilePart, FunctionLibrary, KeyRecord
+from starling.protocol.rdb.own_formats import read_own
 from starling.protocol.rdb.partial_reads import Reading, can_be_large, skip_large
 from starling.protocol.rdb.records import StreamRecord
 from starling.protocol.rdb.source import Source
 from starling.protocol.rdb.streams import attach_producers
 from starling.protocol.rdb.templates import Templates, read_template
-from starling.protocol.value_types import declared_type
+from starling.protocol.value_types import declared_type, own_format
 
 BUFFERED_BYTES_MAX = 500_000
 """A value that is still incomplete after this many bytes is read as it arrives, which is slower."""
@@ -96,7 +97,7 @@ class FileReader:
         self._keeps_importing = keeps_importing
         self._skips_values = skips_values
         self._read_value = read_value
-        self._read_large = (lambda source, kind, _: skip_large(source, kind)) if skips_values else read_large
+        self._read_large = _skip_large if skips_values else read_large
         self._large: tuple[KeyRecord, Reading[Any]] | None = None
         self._is_next_large = False
         self._checksum = checksum
@@ -166,7 +167,7 @@ class FileReader:
     def _can_be_large(self, source: Source, kind: int) -> bool:
         if kind == codes.MODULE_2:
             return not self._skips_values and not foreign.is_foreign_key(source, kind)
-        return can_be_large(kind, self.version)
+        return can_be_large(kind, self.version) or own_format(kind, self.version) is not None
 
     def _start_large(self, kind: int, part: KeyRecord) -> None:
         assert self._read_large is not None
@@ -244,7 +245,7 @@ class FileReader:
                 source.length()
             elif code > _LAST_COMMON and foreign.new_type_name(code, self.version):
                 raise self._unknown(source, code)
-            elif metadata or (code in _FOREIGN and foreign.is_foreign_key(source, code)):
+            elif metadata or (code == codes.MODULE_2 and foreign.is_foreign_key(source, code)):
                 self._refuse(source, code, metadata)
                 return None
             elif self._skips_values:
@@ -367,6 +368,13 @@ class FileReader:
         self.is_done = True
 
 
+def _skip_large(source: Source, kind: int, _producers: bytes) -> Reading[None]:
+    if own := own_format(kind, source.version):
+        yield from read_own(source, own, keeps=False)
+    else:
+        yield from skip_large(source, kind)
+
+
 def _skip_value(source: Source, kind: int, templates: Templates) -> None:
     """Skips a value. The common types are not decoded."""
     if kind in _ONE_STRING:
@@ -391,7 +399,6 @@ def _skip_value(source: Source, kind: int, templates: Templates) -> None:
 _ONE_STRING: Final = frozenset(
     (codes.STRING, codes.SET_INTSET, codes.SET_LISTPACK, codes.HASH_LISTPACK, codes.ZSET_LISTPACK)
 )
-_FOREIGN: Final = frozenset((codes.MODULE_2, codes.ARRAY))
 _NO_VALUES: Final = frozenset(
     (
         codes.SELECT,

@@ -1,4 +1,4 @@
-"""Names and skips the RDB contents that Starling cannot hold: module data, arrays and newer types.
+"""Names and skips the RDB contents that Starling cannot hold: module data and newer types.
 
 Module data describes its own layout, so it can be skipped without the module.
 """
@@ -9,27 +9,22 @@ from collections.abc import Callable
 from typing import Final
 
 from starling.protocol.rdb import codes, versions
-from starling.protocol.rdb.errors import CorruptPayload
 from starling.protocol.rdb.module_data import read_fields, read_id, skip_fields, unpack_name
 from starling.protocol.rdb.source import Source
 from starling.protocol.value_types import declared_type
 
 _MAY_BE_IGNORED: Final = 1
-_ARRAY_NUMBERS: Final = (1, 2)
-_ARRAY_STRINGS: Final = (0, 3)
 
 
-def is_foreign(kind: int, version: int) -> bool:
-    """Whether `kind` is a valid type in this RDB version that Starling cannot hold unless it is declared."""
-    if kind == codes.ARRAY:
-        return versions.REDIS_8_8 <= version < versions.VALKEY_9
+def is_foreign(kind: int, _version: int) -> bool:
+    """Whether `kind` is a valid type that Starling cannot hold unless it is declared."""
     return kind == codes.MODULE_2
 
 
 def is_foreign_key(source: Source, kind: int) -> bool:
-    """Like is_foreign(), but looks ahead to see whether a declared type can load the next key."""
+    """Looks ahead to see whether the next key is a module's value that no declared type can load."""
     if kind != codes.MODULE_2:
-        return is_foreign(kind, source.version)
+        return False
     start = source.position
     source.skip_string()
     name, version = read_id(source)
@@ -52,36 +47,18 @@ def type_of_command(name: bytes) -> str:
     name = name.upper()
     if name in (b"VADD", b"VREM", b"VSETATTR"):
         return "vectorset"
-    if name in (b"ARSET", b"ARMSET", b"ARINSERT", b"ARRING", b"ARSEEK", b"ARDEL", b"ARDELRANGE"):
-        return "array"
     module, dot, _ = name[:64].partition(b".")
     return f"{module.decode(errors='replace')} (module)" if dot else ""
 
 
 def skip_value(source: Source, kind: int) -> str:
-    """Skips a value for which is_foreign() holds, and returns the name of its type."""
-    if kind == codes.ARRAY:
-        _skip_array(source)
-        return "array"
+    """Skips a module's value, and returns the name of its type."""
+    assert kind == codes.MODULE_2
     name, version = read_id(source)
     skip_fields(source)
     if declared_type(name) is not None:
         return f"{name} (encoding version {version})"
     return name if name == "vectorset" else f"{name} (module)"
-
-
-def _skip_array(source: Source) -> None:
-    count = source.length()
-    if source.length():
-        source.length()  # the position of the next ARINSERT
-    for _ in range(count):
-        _index, tag = source.length(), source.length()
-        if tag in _ARRAY_NUMBERS:
-            source.take(8)
-        elif tag in _ARRAY_STRINGS:
-            source.string()
-        else:
-            raise CorruptPayload(f"array element of unknown kind {tag}")
 
 
 def skip_module_aux(source: Source, on_string: Callable[[str, bytes], None] | None) -> str:

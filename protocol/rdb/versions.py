@@ -81,6 +81,11 @@ def has_producers(version: int) -> bool:
     return REDIS_8_6 <= version < VALKEY_9
 
 
+def has_types_of(version: int | None, needed: int) -> bool:
+    """Whether a server with this RDB version is known to have the types that version `needed` adds."""
+    return not needed or version == STARLING or (version is not None and needed <= version < VALKEY_9)
+
+
 def has_short_backlens(version: int) -> bool:
     """Whether a server with this RDB version expects the short form of listpack backlens (see packed.py)."""
     return REDIS_8_8 <= version <= VALKEY_9

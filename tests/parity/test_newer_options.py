@@ -20,8 +20,6 @@ from tests.support.oracle import Oracle
 pytestmark = pytest.mark.parity
 
 LEFT_OUT = {
-    "Starling has no array type": """arcount ardel ardelrange arget argetrange argrep arinfo arinsert
-        arlastitems arlen armget armset arnext arop arring arscan arseek arset""",
     "Starling has no vector sets": """vadd vcard vdim vemb vgetattr vinfo vismember vlinks vrandmember vrange
         vrem vsetattr vsim""",
     "these are internal to the peers' own slot migration protocols": "cluster|syncslots trimslots",

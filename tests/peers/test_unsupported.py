@@ -10,7 +10,7 @@ from tests.support.waiting import until
 
 pytestmark = pytest.mark.parity
 
-COMMANDS = {"vectorset": "VADD odd VALUES 2 1 2 e", "array": "ARINSERT odd text 3.5 7 " + "x" * 40}
+COMMANDS = {"vectorset": "VADD odd VALUES 2 1 2 e"}
 
 
 @pytest.mark.parametrize("type_name", COMMANDS)

@@ -112,6 +112,8 @@ def _restore(ctx: Context, key: bytes, ttl_text: bytes, payload: bytes, args: tu
     put_new(ctx.db, key, value, expire_ms)
     if type(value) is not bytes and has_field_expiry(value):
         ctx.server.replication.note_field_expiry()
+    elif isinstance(value, DeclaredValue):
+        ctx.server.replication.note_new_value(value)
     if options.idle_s >= 0 or options.frequency >= 0:
         _set_lru_or_lfu(ctx, key, options)
     ctx.changed(key, b"restore")

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Sequence
 
 from starling.cluster.commands.helptext import help_of
 from starling.cluster.server.context import Context
-from starling.cluster.session.acl.rules import CATEGORIES
+from starling.cluster.session.acl.rules import every_category
 from starling.cluster.spec.command import SENTINEL_COMMANDS, CommandSpec, KeySpec, command
 from starling.cluster.spec.errors import SYNTAX, CommandError
 from starling.cluster.spec.modules import MODULE_OF_GROUP
@@ -196,7 +196,7 @@ def describe(spec: CommandSpec, key_range: tuple[int, int, int] | None = None) -
         first,
         last,
         step,
-        _statuses("@" + category for category in _ordered(spec.categories, CATEGORIES)),
+        _statuses("@" + category for category in _ordered(spec.categories, every_category())),
         SetReply(tip.encode() for tip in spec.tips),
         SetReply(_key_spec(each) for each in spec.key_specs),
         _subcommands(spec),

@@ -52,6 +52,7 @@ from starling.protocol.resp.inline import split_args
 from starling.protocol.resp.large_bulks import is_large
 from starling.protocol.resp.types import NO_REPLY, OK, ErrorReply, Reply
 from starling.protocol.reused_lists import holds
+from starling.protocol.value_types import type_names
 
 KEEPALIVE_MS = 1000
 UNSENT_BYTES_PAUSE = 1 << 20
@@ -380,20 +381,25 @@ class ReplicaLinks:
         return takes_stream
 
     def _can_apply(self, channel: ReplicaChannel, offset: int) -> bool:
-        """Whether to send a replica the stream from `offset` now. Disconnects it if it would lose field TTLs.
+        """Whether to send a replica the stream from `offset` now. Disconnects it if it would lose data.
 
-        Redis before 7.4 skips a command that it does not know, together with its whole transaction.
+        A Redis replica skips a command that it does not know, together with its whole transaction.
         """
         replica = channel.replica
-        if offset > self._replication.formats.field_expiry_offset or replica.has_field_expiry:
+        if offset > self._replication.formats.field_expiry_offset or replica.rdb_version == versions.STARLING:
+            return True
+        needed = self._replication.formats.needed_from(offset)
+        if replica.has_field_expiry and versions.has_types_of(replica.rdb_version, needed):
             return True
         if not self._sync_sender.is_identified(replica, has_field_expiry=True):
             return False
-        if replica.rdb_version is None or replica.has_field_expiry:
+        has_types = versions.has_types_of(replica.rdb_version, needed)
+        if replica.rdb_version is None or (replica.has_field_expiry and has_types):
             return True
         if replica.name not in self._needs_full_sync:
             self._needs_full_sync.append(replica.name)
-            why = "it does not support hash field expiry (HEXPIRE), which a write has just used"
+            lacks = "hash field expiry (HEXPIRE)" if has_types else type_names(needed)
+            why = f"it does not support {lacks}, which a write has just used"
             self._drop(channel, f"Disconnecting replica {replica.address}: {why}.")
         return False
 

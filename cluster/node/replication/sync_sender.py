@@ -35,8 +35,10 @@ from starling.cluster.replication.primary import (
     WAIT_BGSAVE,
     Replica,
 )
+from starling.cluster.store.dump import newest_value
 from starling.protocol.psync import FullResync
 from starling.protocol.rdb import versions
+from starling.protocol.value_types import needed_version, type_names
 
 UNSENT_BYTES_PAUSE = 8 << 20
 """Producing the snapshot pauses while a replica has more than this many unsent bytes."""
@@ -82,6 +84,7 @@ class SyncSender:
         self._flush = flush
         self._done = done
         self._job: SyncJob | None = None
+        self._newest: tuple[int, int, bytes] | None = None
         self._timer: Timer | None = None
         self._is_scheduled = False
         self._waits_for_more = False
@@ -244,15 +247,23 @@ class SyncSender:
     def _compatible(self, waiting: list[ReplicaChannel]) -> list[ReplicaChannel]:
         """Returns the replicas that can load this dataset. The others are disconnected, and will retry.
 
-        Redis before 7.4 exits when it loads a hash with field expiry. A client that only stores the file
-        (`redis-cli --rdb`) is always served.
+        Redis exits when it loads a hash with field expiry before 7.4, or an array before 8.8. A client that
+        only stores the file (`redis-cli --rdb`) is always served.
         """
         has_field_expiry = any(each.has_expiring_fields() for each in self._host.server.databases)
         compatible = []
         for each in waiting:
             replica = each.replica
-            needs_support = has_field_expiry and not replica.rdb_only and DATA in replica.rdb_parts
-            if not self.is_identified(replica, has_field_expiry=needs_support):
+            loads_data = not replica.rdb_only and DATA in replica.rdb_parts
+            needs_support = has_field_expiry and loads_data
+            needed = self._needed_version() if loads_data and replica.rdb_version != versions.STARLING else 0
+            if not self.is_identified(replica, has_field_expiry=needs_support or needed > 0):
+                continue
+            if not versions.has_types_of(replica.rdb_version, needed):
+                reason = f"there are keys of {type_names(needed)}, which the replica is not known to support"
+                self._host.log("warning", f"Replica {replica.address} cannot be synced: {reason}.")
+                each.rdb_connection.write(f"-NOMASTERLINK Can't SYNC: {reason}\r\n".encode())
+                each.rdb_connection.close()
                 continue
             if replica.has_field_expiry or not needs_support:
                 compatible.append(each)
@@ -265,6 +276,16 @@ class SyncSender:
             each.rdb_connection.write(b"-NOMASTERLINK Can't SYNC: there are hashes whose fields expire\r\n")
             each.rdb_connection.close()
         return compatible
+
+    def _needed_version(self) -> int:
+        """A refused replica retries every second, so the key that was the reason is looked up first."""
+        databases = self._host.server.databases
+        if self._newest is not None:
+            version, index, key = self._newest
+            if (entry := databases[index].stored(key)) and needed_version(entry.value) == version:
+                return version
+        self._newest = newest_value(databases)
+        return self._newest[0] if self._newest else 0
 
     def _send_fullresync(self, job: SyncJob) -> None:
         """Sends +FULLRESYNC with the snapshot's replication id and offset to each replica."""

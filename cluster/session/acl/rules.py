@@ -12,7 +12,7 @@ from typing import Final
 from starling.cluster.session.acl.absent import NAME, may_be_absent
 from starling.cluster.session.acl.selector import ANY, READ, WRITE, Selector
 from starling.cluster.spec.command import COMMANDS, CommandSpec
-from starling.protocol.value_types import declared_categories
+from starling.protocol.value_types import BY_RDB_TYPE, declared_categories
 
 CATEGORIES: Final = (
     *("keyspace", "read", "write", "set", "sortedset", "list", "hash", "string", "bitmap", "hyperloglog"),
@@ -45,7 +45,9 @@ class UnknownNameError(RuleError):
 
 
 def every_category() -> list[str]:
-    return [*CATEGORIES, *declared_categories()]
+    own = [each.category for each in BY_RDB_TYPE.values()]  # Redis lists those of modules last.
+    at = CATEGORIES.index("bitmap")
+    return [*dict.fromkeys((*CATEGORIES[:at], *own, *CATEGORIES[at:], *declared_categories()))]
 
 
 def every_command() -> Iterator[CommandSpec]:

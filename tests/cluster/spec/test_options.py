@@ -43,7 +43,7 @@ def test_config_set_errors_match_redis(oracle: Oracle, value: str) -> None:
             ours = b"OK"
         except ChangeRefused as refusal:
             ours = f"ERR CONFIG SET failed (possibly related to argument '{name}') - {refusal}".encode()
-        ours = ours.replace(b"tmdnoc'", b"tmdn'")  # Redis 8.2 added the event classes o and c.
+        ours = ours.replace(b"tmdnoca'", b"tmdn'")  # Redis 8 added the event classes o, c and a.
         ours = ours.replace(b" volatile-lrm,", b"").replace(b" allkeys-lrm,", b"")  # These came in Redis 8.6.
         assert ours.removesuffix(OWN_CHOICE) == theirs, name
 
@@ -149,7 +149,7 @@ def test_rendered_lines_read_back_to_the_same_values() -> None:
 
 def test_events_come_in_canonical_order() -> None:
     options = ServerOptions()
-    for given, kept in [("KEA", "AKE"), ("$lE", "$lE"), ("El$", "$lE"), ("g$lshzxetdK", "AK")]:
+    for given, kept in [("KEA", "AKE"), ("$lE", "$lE"), ("El$", "$lE"), ("g$lshzxetdaK", "AK")]:
         options.change({"notify-keyspace-events": given})
         assert options.notify_keyspace_events == kept
     options.change({"notify-keyspace-events": "Kal"})

@@ -82,9 +82,9 @@ def test_key_metadata_is_skipped_only_if_its_module_allows_that() -> None:
 
 def test_each_unsupported_key_is_reported_once() -> None:
     found: list[UnsupportedKey] = []
-    data = file(14, b"\x07\x02m\n" + MODULE_ID + MODULE_DATA + b"\x1c\x01a\x01\x00\x00\x03\x01x" + KEY)
+    data = file(14, b"\x07\x02m\n" + MODULE_ID + MODULE_DATA + b"\x07\x01a" + MODULE_ID + MODULE_DATA + KEY)
     assert read_bytewise(FileReader(on_unsupported=found.append), data) == [KeyRecord(0, b"k", b"v")]
-    assert [(each.key, each.type_name) for each in found] == [(b"m\n", "vectorset"), (b"a", "array")]
+    assert [(each.key, each.type_name) for each in found] == [(b"m\n", "vectorset"), (b"a", "vectorset")]
 
 
 def test_the_keys_of_an_unfinished_slot_import_are_skipped_unless_wanted() -> None:
@@ -138,8 +138,7 @@ def test_version_15_has_the_types_and_opcodes_of_version_14() -> None:
     metadata = b"\xf3\x01\x01\x00\x00\x00" + MODULE_DATA
     assert read_bytewise(FileReader(), file(15, TEMPLATE + metadata + KEY)) == [KeyRecord(0, b"k", b"v")]
     assert value(15, b"\x04\x01\x01a\x011") == HashRecord({b"a": b"1"})
-    with pytest.raises(UnsupportedKey, match="type array"):
-        list(decode_file(file(15, b"\x1c\x01a\x01\x00\x00\x03\x01x")))
+    assert value(15, b"\x1c\x01\x00\x00\x03\x01x").root.get(0) == b"x"
 
 
 @pytest.mark.parametrize(("kind", "name"), [(33, "GCRA"), (40, "40")])

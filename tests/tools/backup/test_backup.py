@@ -23,6 +23,7 @@ from starling.tools.lib.nodes.topology import view
 from starling.tools.lib.storage.folder import BackupFolder
 from starling.tools.testing.node import key_in
 from tests.support.rdb_files import decode_file
+from tests.support.server_process import STARLING
 from tests.support.waiting import repeating, until
 from tests.tools.backup.helpers import (
     COMMAND,
@@ -371,11 +372,30 @@ def test_module_types_are_backed_up_but_named_before_a_restore_writes(server, st
     source, target, folder = server(kind="redis-8.8"), server(), tmp_path / "backup"
     source.call_all([("SET", "plain", 1), ("ARSET", "row", 0, "x"), ("VADD", "v", "VALUES", 2, 1, 2, "e")])
     output = starling("backup", at(source.port), folder)
-    assert "'row' (array)" in output
+    assert "'v' (vectorset)" in output
     assert "Backed up 3 keys" in output
     output = starling("restore", at(target.port), folder, "--yes", code=1)
-    assert "'row' (array)" in output
+    assert "'row' (array, which the target lacks)" in output
     assert "'v' (vectorset)" in output
     assert target.call("DBSIZE") == 0
     starling("restore", at(target.port), folder, "--yes", "--skip-unsupported")
     assert target.call("KEYS", "*") == [b"plain"]
+
+
+@pytest.mark.parametrize("kinds", [("redis-8.8", STARLING), (STARLING, "redis-8.8")])
+def test_large_arrays_are_restored_in_pieces_with_their_cursors(kinds, server, starling, tmp_path):
+    source, target, folder = server(kind=kinds[0]), server(kind=kinds[1]), tmp_path / "backup"
+    target.call("CONFIG", "SET", "proto-max-bulk-len", "1mb")
+    values = [b"%d" % number if number % 2 else b"%x" % 7**number for number in range(500)]
+    for key, repeats, cursor in (("small", 1, 7), ("medium", 10, 1 << 63), ("large", 100, (1 << 64) - 1)):
+        source.call_all([("ARSET", key, each << 56, *values) for each in range(repeats)])
+        source.call("ARSEEK", key, cursor)
+    starling("backup", at(source.port), folder)
+    older = server()
+    assert "3 keys of unsupported types" in starling("restore", at(older.port), folder, "--yes", code=1)
+    starling("restore", at(older.port), folder, "--yes", "--skip-unsupported")
+    starling("restore", at(target.port), folder, "--yes")
+    assert "cmdstat_armset" in target.call("INFO", "commandstats").decode()
+    for key in ("small", "medium", "large"):
+        for request in (("ARSCAN", key, 0, 1 << 63), ("ARNEXT", key)):
+            assert target.call(*request) == source.call(*request)

@@ -14,9 +14,11 @@ from starling.protocol.rdb.errors import CorruptFile, UnexpectedEnd, Unsupported
 from starling.protocol.rdb.file_reader import FileReader
 from starling.protocol.rdb.file_records import KeyRecord
 from starling.protocol.rdb.footer import CHECKSUM_BYTES
+from starling.protocol.rdb.own_formats import read_own
 from starling.protocol.rdb.partial_reads import Reading, arrived, can_be_large, skip_large
 from starling.protocol.rdb.source import Source
 from starling.protocol.search_definitions import DEFINE
+from starling.protocol.value_types import own_format
 from starling.tools.lib.archives.points import ShardPoint
 from starling.tools.lib.archives.writes import StreamParser, only_key, spec_of
 from starling.tools.lib.bulk.reading.large_key import LargeKey, encode_length
@@ -105,6 +107,8 @@ def _skip_value(source: Source, kind: int) -> bytes | None:
 def _skip_large(source: Source, kind: int, _producers: bytes) -> Reading[bytes]:
     if kind == codes.MODULE_2:
         yield from arrived(source, partial(foreign.skip_value, kind=kind))
+    elif own := own_format(kind, source.version):
+        yield from read_own(source, own, keeps=False)
     else:
         yield from skip_large(source, kind)
     return _SKIPPED

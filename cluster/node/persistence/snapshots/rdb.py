@@ -234,6 +234,8 @@ class RdbPersistence:
 
     def file_version(self) -> int:
         """Returns the RDB version in which to save the dataset. This may visit all keys."""
+        if newest := dump.newest_value(self._server.databases):
+            return newest[0]
         return self._server.replication.formats.for_saving(
             partial(dump.databases_need, self._server.databases)
         )

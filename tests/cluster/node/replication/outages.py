@@ -8,7 +8,7 @@ from starling.protocol.resp.primitives import encode_command
 from tests.cluster.node.replication.shard import KEY, TIMEOUT_MS
 from tests.cluster.node.simulated import info_fields
 
-UNKNOWN = (b"ARSET", b"{06S}array", b"0", b"x")
+UNKNOWN = (b"VADD", b"{06S}vectors", b"VALUES", b"1", b"1", b"e")
 WRONG_TYPE = (b"INCR", KEY.encode())
 
 

@@ -11,6 +11,7 @@ from starling.cluster.node.replication import sync_receiver
 from starling.cluster.store.keyspace import Keyspace
 from starling.cluster.store.lazy_free import STEP_ELEMENTS
 from starling.protocol.rdb.file_records import KeyRecord
+from starling.protocol.rdb.module_data import module_id
 from starling.protocol.resp.primitives import encode_command
 from tests.cluster.node.endpoints import FakeServer
 from tests.cluster.node.replication.pairs import keys
@@ -234,13 +235,13 @@ def test_a_replica_restarted_from_its_rdb_file_resyncs_partially() -> None:
 
 @pytest.mark.parametrize("load", ["disabled", "swapdb"])
 def test_a_replica_keeps_its_data_and_backs_off_if_a_key_is_unsupported(load: str) -> None:
-    array = b"REDIS0014\x1c\x03odd\x01\x00\x00\x03\x01x\xff" + bytes(8)
+    vectors = b"REDIS0014\x07\x03odd\x81%b\x00\xff" % module_id(b"vectorset", 0).to_bytes(8) + bytes(8)
     single, primary = syncing(load)
     for attempts, delay_ms in enumerate((5000, 10_000, 20_000), 1):
-        primary.send(b"+FULLRESYNC %b 100\r\n$%d\r\n" % (HISTORY, len(array)) + array)
+        primary.send(b"+FULLRESYNC %b 100\r\n$%d\r\n" % (HISTORY, len(vectors)) + vectors)
         assert keys(single.node) == {b"old"}
         assert not single.disk.contents
-        assert "key 'odd' in DB 0 has type array" in single.node.server.replica_side.link.sync_error
+        assert "key 'odd' in DB 0 has type vectorset" in single.node.server.replica_side.link.sync_error
         single.simulation.run_for(delay_ms - 200)
         assert len(primary.psync_ids) == attempts
         single.simulation.run_for(300)

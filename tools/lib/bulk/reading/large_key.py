@@ -19,6 +19,7 @@ from starling.protocol.rdb.source import Source
 from starling.protocol.rdb.stream_node import StreamNode
 from starling.protocol.rdb.stream_order import last_ordered_id
 from starling.protocol.rdb.streams import attach_producers, unpack_node
+from starling.protocol.value_types import OwnFormat, own_format
 
 _WINDOW_BYTES = 64 << 10
 _PIECE_BYTES = 16 << 10
@@ -44,11 +45,11 @@ class _Cursor:
 
     def __init__(self, descriptor: int, version: int, offset: int) -> None:
         self._descriptor = descriptor
-        self._version = version
+        self.version = version
         self.offset = offset
 
     def at(self, offset: int) -> _Cursor:
-        return _Cursor(self._descriptor, self._version, offset)
+        return _Cursor(self._descriptor, self.version, offset)
 
     def peek(self, size: int) -> bytes:
         return os.pread(self._descriptor, size, self.offset)
@@ -58,7 +59,7 @@ class _Cursor:
         size = _WINDOW_BYTES
         while True:
             data = prefix + self.peek(size)
-            source = Source(data, 0, len(data), self._version)
+            source = Source(data, 0, len(data), self.version)
             try:
                 result = read(source)
             except UnexpectedEnd:
@@ -104,12 +105,19 @@ class LargeKey:
             pieces = _string(cursor)
         elif self._kind in _STREAMS:
             pieces = _stream(cursor, self._kind, self.producers)
+        elif own := own_format(self._kind, cursor.version):
+            pieces = _declared(cursor, own)
         else:
             pieces = _collection(cursor, self._kind)
         for piece in pieces:
             self.on_read(cursor.offset)
             yield self.convert(piece)
         self._end = cursor.offset
+
+    def declared_value(self) -> Record | None:
+        """Returns an empty value of its type, if that is a declared one. Raises CorruptPayload."""
+        own = own_format(self._kind, self._start.version)
+        return None if own is None else self._start.at(self._start.offset).parse(own.begin)[0]
 
     def end(self) -> int:
         """Returns the file offset just past the value."""
@@ -140,7 +148,12 @@ def _key_header(database: int, cursor: _Cursor, source: Source) -> LargeKey | No
             source.length()
         elif code == codes.FREQUENCY:
             frequency = source.byte()
-        elif code == codes.STRING or code in _COLLECTIONS or code in _STREAMS:
+        elif (
+            code == codes.STRING
+            or code in _COLLECTIONS
+            or code in _STREAMS
+            or own_format(code, cursor.version)
+        ):
             key = LargeKey(database, source.string(), expire_ms, code, cursor)
             key.idle_s, key.frequency = idle_s, frequency
             return key
@@ -160,6 +173,20 @@ def _collection(cursor: _Cursor, kind: int) -> Iterator[Record]:
         yield cursor.parse(partial(_value, kind), earliest_expiry + encode_length(count))
         left -= count
         count = max(1, min(2 * count, count * _PIECE_BYTES // (cursor.offset - start)))
+
+
+def _declared(cursor: _Cursor, own: OwnFormat) -> Iterator[Record]:
+    empty, left = cursor.parse(own.begin)
+
+    def read_piece(source: Source) -> tuple[Record, int]:
+        piece = empty.copy()
+        if (rest := own.add(piece, source, left)) == left:
+            raise UnexpectedEnd
+        return piece, rest
+
+    while left:
+        piece, left = cursor.parse(read_piece)
+        yield piece
 
 
 def _stream(cursor: _Cursor, kind: int, producers: bytes) -> Iterator[Record]:

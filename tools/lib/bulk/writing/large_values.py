@@ -24,7 +24,7 @@ from starling.protocol.rdb.records import (
     StreamRecord,
 )
 from starling.protocol.stream_id import format_id
-from starling.protocol.value_types import DeclaredValue
+from starling.protocol.value_types import DeclaredValue, OwnFormat
 from starling.tools.lib.bulk.writing import values
 from starling.tools.lib.bulk.writing.router import Request, Sender
 from starling.tools.lib.bulk.writing.target import Target
@@ -66,8 +66,17 @@ class LargeValue(NamedTuple):
 
 def piece_commands(piece: Record) -> list[str]:
     """Returns the commands that write and compare a large value of this type, except its final rename."""
-    own = (*_PIECE_COMMANDS[type(piece)].split(), _LENGTH_COMMANDS[type(piece)].decode())
-    return [*own, "UNLINK", "EXISTS", "TYPE", "PEXPIRETIME"]
+    own = _own_format(piece)
+    names = own.piece_commands if own else _PIECE_COMMANDS[type(piece)]
+    return [*names.split(), _length_command(piece).decode(), "UNLINK", "EXISTS", "TYPE", "PEXPIRETIME"]
+
+
+def _own_format(record: Record) -> OwnFormat | None:
+    return record.value_type().own_format if isinstance(record, DeclaredValue) else None
+
+
+def _length_command(piece: Record) -> bytes:
+    return own.count_command.encode() if (own := _own_format(piece)) else _LENGTH_COMMANDS[type(piece)]
 
 
 def temporary_name(key: bytes) -> bytes:
@@ -81,8 +90,8 @@ def is_temporary(key: bytes) -> bool:
 
 
 def needs_pieces(record: Record, weight: int) -> bool:
-    """Whether a value is written with several commands. The tools send a declared type with RESTORE."""
-    return weight > LARGE_BYTES and not isinstance(record, DeclaredValue)
+    """Whether a value is written with several commands. The tools send a module's value with RESTORE."""
+    return weight > LARGE_BYTES and (not isinstance(record, DeclaredValue) or bool(_own_format(record)))
 
 
 def stream_frame(stream: StreamRecord, target: Target) -> bytes:
@@ -174,8 +183,8 @@ class LargeTransfer:
         pieces = self._value.pieces()
         first = next(pieces)
         kind, length = self._run((b"TYPE", name))[0], 0
-        if kind == _TYPES[type(first)]:
-            (length,) = self._run((_LENGTH_COMMANDS[type(first)], name))
+        if kind == (first.value_type().name if isinstance(first, DeclaredValue) else _TYPES[type(first)]):
+            (length,) = self._run((_length_command(first), name))
         elif kind != b"none" or not isinstance(first, HashRecord):
             return False
         most = least = 0
@@ -238,6 +247,8 @@ def _split_seed(piece: Record) -> tuple[Record, Record] | None:
             return SortedSetRecord(scored[:1]), piece
         case HashRecord(fields) if fields:
             return HashRecord({next(iter(fields)): b""}), piece
+        case DeclaredValue() if own := _own_format(piece):
+            return own.first(piece), piece
     return None
 
 
@@ -249,7 +260,9 @@ def _length(piece: Record) -> int:
             return len(items)
         case StreamRecord():
             return sum(node.live_count for node in piece.nodes)
-    raise AssertionError("a value of a declared type has no pieces")
+    own = _own_format(piece)
+    assert own is not None, "a module's value has no pieces"
+    return own.count(piece)
 
 
 def _pair_bytes(pair: tuple[bytes, bytes]) -> int:
@@ -297,6 +310,8 @@ def _appends(name: bytes, piece: Record, position: int) -> Iterator[list[Request
         case StreamRecord():
             for node in piece.nodes:
                 yield [(b"XADD", name, format_id(id_), *items) for id_, items in node.entries()]
+        case DeclaredValue() if commands := piece.value_type().commands:
+            yield from ([tuple(request)] for request in commands(piece, name))
 
 
 def _lookups(name: bytes, piece: Record, position: int) -> Iterator[tuple[Request, object]]:
@@ -320,3 +335,5 @@ def _lookups(name: bytes, piece: Record, position: int) -> Iterator[tuple[Reques
             for node in piece.nodes:
                 if entries := [[format_id(id_), [*items]] for id_, items in node.entries()]:
                     yield (b"XRANGE", name, format_id(node.first_id), b"+", b"COUNT", len(entries)), entries
+        case DeclaredValue() if own := _own_format(piece):
+            yield from ((tuple(request), reply) for request, reply in own.lookups(piece, name))

@@ -71,7 +71,7 @@ class Target:
         shards = layout.serving if self._nodes.is_managed else layout.shards
         return [self._nodes.client(shard.primary) for shard in shards]
 
-    def missing_type(self, record: Record) -> str:
+    def missing_type(self, record: Record | None) -> str:
         """Returns the name of a value's type if a primary is known to lack it, and otherwise ""."""
         declared = DECLARED.get(type(record))
         if declared is None:

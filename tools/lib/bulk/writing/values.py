@@ -51,6 +51,8 @@ def elements(record: Record) -> Iterator[bytes]:
         case StreamRecord():
             return (item for node in record.nodes for _, items in node.entries() for item in items)
         case DeclaredValue():
+            if own := record.value_type().own_format:
+                return own.strings(record)
             return iter((dump_payload(record, compress=False),))  # It can only be sent whole.
 
 
