@@ -1,4 +1,4 @@
-"""The state that the FT commands keep between requests, apart from the indexes."""
+"""The state that long queries and the FT commands keep between requests, apart from the indexes."""
 
 from __future__ import annotations
 

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING, Final, TypeVar
 
-from starling.cluster.commands.search.slices import POSTPONE, Calls, run_steps
+from starling.cluster.commands.querying.slices import POSTPONE, Calls, run_steps
 from starling.cluster.search.steps import FieldNotBuilt
 from starling.cluster.server.acl_errors import log_denial
 from starling.cluster.server.context import Context

@@ -9,12 +9,12 @@ from contextlib import closing, suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
+from starling.cluster.commands.querying.slices import Calls, run_steps
 from starling.cluster.commands.search.access import IndexReader, find_index, search_command
 from starling.cluster.commands.search.batches import Aggregation
 from starling.cluster.commands.search.settings import with_settings
 from starling.cluster.commands.search.shards.fan_out import FanOut, fan_out
 from starling.cluster.commands.search.shards.share import share_of
-from starling.cluster.commands.search.slices import Calls, run_steps
 from starling.cluster.search.aggregation.cursors import Cursor, Result
 from starling.cluster.search.aggregation.replies import take_reply
 from starling.cluster.server.context import Context

@@ -20,10 +20,10 @@ from functools import cached_property, partial
 from struct import Struct
 from typing import TYPE_CHECKING, Final
 
+from starling.cluster.commands.querying.slices import Calls
 from starling.cluster.commands.search.access import IndexReader
 from starling.cluster.commands.search.shards.fan_out import FanOut
 from starling.cluster.commands.search.shards.share import Prepared
-from starling.cluster.commands.search.slices import Calls
 from starling.cluster.search.aggregation.cursors import Batch, Result
 from starling.cluster.search.aggregation.pipeline import LocalPipeline
 from starling.cluster.search.aggregation.request import parse_request

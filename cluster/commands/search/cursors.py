@@ -8,12 +8,12 @@ from contextlib import closing
 from functools import partial
 from typing import Final
 
+from starling.cluster.commands.querying.slices import INTERRUPTED, POSTPONE, Calls, can_wait, run_steps
 from starling.cluster.commands.search.access import IndexReader, check_access, search_command
 from starling.cluster.commands.search.batches import Aggregation
 from starling.cluster.commands.search.shards.cursors import forward_cursor
 from starling.cluster.commands.search.shards.fan_out import FanOut, fan_out
 from starling.cluster.commands.search.shards.share import refuse_nested
-from starling.cluster.commands.search.slices import INTERRUPTED, POSTPONE, Calls, can_wait, run_steps
 from starling.cluster.search.aggregation.cursors import Cursor
 from starling.cluster.search.aggregation.replies import take_reply
 from starling.cluster.search.budget import Budget

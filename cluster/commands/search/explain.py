@@ -12,11 +12,11 @@ from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING
 
+from starling.cluster.commands.querying.slices import Calls, run_steps
 from starling.cluster.commands.search.access import check_access, find_index, search_command
 from starling.cluster.commands.search.settings import with_settings
 from starling.cluster.commands.search.shards.fan_out import FanOut, fan_out
 from starling.cluster.commands.search.shards.share import share_of
-from starling.cluster.commands.search.slices import Calls, run_steps
 from starling.cluster.search.aggregation.request import parse_request
 from starling.cluster.search.collecting.request import SearchRequest
 from starling.cluster.search.explaining import explain

@@ -7,12 +7,12 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
+from starling.cluster.commands.querying.slices import Calls, run_steps
 from starling.cluster.commands.search.access import IndexReader, find_index, search_command
 from starling.cluster.commands.search.aggregate import open_cursor
 from starling.cluster.commands.search.settings import with_settings
 from starling.cluster.commands.search.shards.fan_out import FanOut, fan_out
 from starling.cluster.commands.search.shards.share import Prepared, share_of
-from starling.cluster.commands.search.slices import Calls, run_steps
 from starling.cluster.search.budget import Budget
 from starling.cluster.server.context import Context
 from starling.cluster.spec.errors import QUOTED_BYTES_MAX

@@ -6,6 +6,7 @@ from functools import partial
 from itertools import chain
 from typing import TYPE_CHECKING, Any
 
+from starling.cluster.commands.querying.slices import Calls, run_steps
 from starling.cluster.commands.search.access import (
     find_index,
     may_access,
@@ -13,7 +14,6 @@ from starling.cluster.commands.search.access import (
 )
 from starling.cluster.commands.search.shards.fan_out import FanOut, fan_out
 from starling.cluster.commands.search.shards.share import Share, share_of
-from starling.cluster.commands.search.slices import Calls, run_steps
 from starling.cluster.search.aggregation.cursors import MAX_CURSORS_PER_INDEX, Cursors
 from starling.cluster.search.figures import Figures
 from starling.cluster.search.schema import INDEX_FLAGS, Field, Schema, VectorOptions

@@ -7,11 +7,11 @@ from importlib import import_module
 from types import ModuleType
 from typing import TYPE_CHECKING, Final
 
+from starling.cluster.commands.querying.slices import Calls
 from starling.cluster.commands.search.access import find_index, run_query, search_command
 from starling.cluster.commands.search.settings import with_settings
 from starling.cluster.commands.search.shards.fan_out import FanOut, fan_out
 from starling.cluster.commands.search.shards.share import Prepared, share_of
-from starling.cluster.commands.search.slices import Calls
 from starling.cluster.search.collecting.merging import merge_page, merge_tags
 from starling.cluster.search.collecting.pages import DAMAGED, WINDOW
 from starling.cluster.server.context import Context

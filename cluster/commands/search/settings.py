@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from starling.cluster.commands.search.slices import DEFAULT_TIMEOUT_MS
+from starling.cluster.commands.querying.slices import DEFAULT_TIMEOUT_MS
 from starling.cluster.commands.server.config import ADMIN, config_set
 from starling.cluster.commands.sharing import require_command
 from starling.cluster.search.query.options import LIMITS

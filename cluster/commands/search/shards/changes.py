@@ -6,11 +6,11 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final
 
+from starling.cluster.commands.querying.slices import Calls
 from starling.cluster.commands.search.access import check_access
 from starling.cluster.commands.search.deletion import delete_in_steps
 from starling.cluster.commands.search.shards.fan_out import FanOut, fan_out
 from starling.cluster.commands.search.shards.share import Share, share_of
-from starling.cluster.commands.search.slices import Calls
 from starling.cluster.server.context import Context
 from starling.cluster.server.index_definitions import is_first_shard, new_change_id, stamp_change
 from starling.cluster.session.session import Kind

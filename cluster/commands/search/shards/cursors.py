@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from starling.cluster.commands.search.slices import DEFAULT_TIMEOUT_MS, Calls, run_calls
+from starling.cluster.commands.querying.slices import DEFAULT_TIMEOUT_MS, Calls, run_calls
 from starling.cluster.search.aggregation.cursors import node_mark
 from starling.cluster.server.context import Context
 from starling.cluster.server.node_calls import NodeCall, NodeCalls

@@ -1,14 +1,13 @@
 cimport cython
 
+from starling.cluster.commands.querying.share cimport SlotShare
 from starling.cluster.server.context cimport Context
 
 
 @cython.final
-cdef class Share:
-    cdef public object question, definitions, slots
-    cdef Context _ctx
-    cdef object _core, _database
-    cdef list _moving, _leaving
+cdef class Share(SlotShare):
+    cdef public object definitions
+    cdef list _leaving
 
-    cdef _served(self)
+    cdef _list_moving(self, object index)
     cdef _visible(self)

@@ -1,18 +1,18 @@
-"""A shard's side of a request: which slots and documents it answers for."""
+"""A shard's side of an FT command: which documents it answers for."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from itertools import chain, filterfalse
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
 
+from starling.cluster.commands.querying.messages import Question
+from starling.cluster.commands.querying.share import SlotShare, take_question
 from starling.cluster.commands.search.access import find_index, run_query
-from starling.cluster.commands.search.shards.messages import Answer, Question, encode_slots
 from starling.cluster.search.ranking.statistics import WANTED, Statistics
 from starling.cluster.server.context import Context
 from starling.cluster.spec.errors import CommandError
 from starling.protocol.gossip import slotset
-from starling.protocol.gossip.slotset import without
 from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.types import Reply
 
@@ -48,36 +48,19 @@ def refuse_nested(ctx: Context) -> None:
 def share_of(ctx: Context) -> Share | None:
     """Returns None if this node is the entry node of the request. Only for a sharded cluster."""
     refuse_nested(ctx)
-    stream = ctx.session.origin.stream
-    if stream is None:
-        return None
-    note, stream.note = stream.note, ()
-    return Share(ctx, Question.decode(note))
+    question = take_question(ctx)
+    return None if question is None else Share(ctx, question)
 
 
-class Share:
+class Share(SlotShare):
     def __init__(self, ctx: Context, question: Question) -> None:
-        assert ctx.server.core is not None
-        self._ctx, self._core, self._database = ctx, ctx.server.core, ctx.server.databases[0]
-        self.question = question
+        SlotShare.__init__(self, ctx, question, ctx.server.databases[0])
         self.definitions = ctx.server.search.definitions()
-        self.slots = self._served()
-        """Those that the reply answers for."""
-        self._moving: list[Any] = []
         self._leaving: list[tuple[list[bytes], BitMap]] = []
-        """For each large slot in `_moving`, its list of keys, and the ids of its documents."""
+        """For each large slot in `moving`, its list of keys, and the ids of its documents."""
 
-    def reply(self, chunks: Iterable[bytes] = (), error: bytes = b"", statistics: bytes = b"") -> Reply:
-        """An error needs the rest too, because it may come from outdated definitions."""
-        me, own = self._core.me, self.definitions
-        encoded = None if own.version == self.question.version else own.encoded
-        declined = encode_slots(self.question.slots ^ self.slots)
-        owns_slots = int(me.owned > 0)
-        answer = Answer(
-            encoded, owns_slots, me.config_epoch, declined, self._moving, bytes(error), [*chunks], statistics
-        )
-        items: list[Any] = list(answer)
-        return items
+    def _other_definitions(self) -> bytes | None:
+        return None if self.definitions.version == self.question.version else self.definitions.encoded
 
     def query(self, missing: bytes, prepare: Callable[[Index], Prepared]) -> Reply:
         """Runs a query on this share's documents, or counts their statistics if those are wanted first."""
@@ -93,7 +76,7 @@ class Share:
         def restricted(snapshot: Snapshot) -> Steps[Reply]:
             if snapshot.schema is not schema:
                 # FT.ALTER has outdated `definitions`. The entry node asks again for declined slots.
-                self.slots, self._moving = 0, []
+                self.slots, self.moving = 0, []
                 return self.reply()
             snapshot.live = self.restrict(index, snapshot.live)
             try:
@@ -112,41 +95,15 @@ class Share:
 
         return run_query(self._ctx, index, restricted, timeout_ms)
 
-    def _served(self) -> int:
-        core, question = self._core, self.question
-        is_readable = core.is_ok or core.settings.allow_reads_when_down
-        if self._ctx.server.replication.primary is not None or not is_readable:
-            return 0
-        served = core.me.owned
-        if core.slot_map.own_migrations:
-            served = without(served, core.slot_map.held_slots)
-        for slot, epoch in question.followed.items():
-            # With a later owner, this would be another move, whose source has not answered.
-            owner = core.owners[slot]
-            if slot in core.importing and owner is not None and owner.config_epoch <= epoch:
-                served |= 1 << slot
-        return served & question.slots
-
-    def narrow(self, index: Index | None = None) -> None:
-        """Gives up the slots that have left since the request began, and notes those that are leaving."""
-        core, server = self._core, self._ctx.server
-        self.slots &= self._served()
-        self._moving, self._leaving = [], []
-        for slot, target_id in core.migrating.items():
-            if slotset.contains(self.slots, slot):
-                keys: list[bytes] = []
-                self._moving.append([slot, target_id.encode(), keys])
-                if index is None:
-                    continue
-                in_doubt = server.slot_state.in_doubt.by_slot.get(slot, ())
-                unsure = chain([key for database, key in in_doubt if not database], server.in_transfer)
-                keys += [key for key in unsure if key_slot(key) == slot]
-                if self._database.slot_count(slot) > _LISTED_KEYS_MAX:
-                    self._leaving.append((keys, self._ids_in(index, 1 << slot).copy()))
-                else:
-                    keys += [
-                        key for key in self._database.slots[slot] if key.startswith(index.schema.prefixes)
-                    ]
+    def _list_moving(self, index: Index) -> None:
+        self._leaving = []
+        for slot, _, keys in self.moving:
+            keys += self.keys_in_doubt(slot)
+            keys += [key for key in self._ctx.server.in_transfer if key_slot(key) == slot]
+            if self._database.slot_count(slot) > _LISTED_KEYS_MAX:
+                self._leaving.append((keys, self._ids_in(index, 1 << slot).copy()))
+            else:
+                keys += [key for key in self._database.slots[slot] if key.startswith(index.schema.prefixes)]
 
     def list_leaving(self, keys: list[bytes], matches: BitMap | None) -> None:
         """Call it after restrict(), with the documents that the answer has counted."""
@@ -155,13 +112,14 @@ class Share:
 
     def restrict(self, index: Index, live: BitMap) -> BitMap:
         """Returns this share's documents. No other client may run between catching up and this call."""
-        self.narrow(index)
+        self.narrow()
+        self._list_moving(index)
         others = self._visible() ^ self.slots
         if others and others.bit_count() > self.slots.bit_count():
             live = live & self._ids_in(index, self.slots)
         elif others:
             live = live - self._ids_in(index, others)
-        elif not self._moving:
+        elif not self.moving:
             index.contents.by_slots.clear()
         return live - index.contents.ids_of(self.question.skipped) if self.question.skipped else live
 

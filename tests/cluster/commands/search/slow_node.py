@@ -1,6 +1,6 @@
 """An in-process node for the tests of queries that wait."""
 
-from starling.cluster.commands.search.slices import FIRST_SLICE_NS
+from starling.cluster.commands.querying.slices import FIRST_SLICE_NS
 from tests.support.engine_harness import Client, EngineHarness
 
 

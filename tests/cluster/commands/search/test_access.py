@@ -4,7 +4,7 @@ from itertools import count
 
 import pytest
 
-from starling.cluster.commands.search.slices import INTERRUPTED, TIMED_OUT
+from starling.cluster.commands.querying.slices import INTERRUPTED, TIMED_OUT
 from starling.cluster.search.indexing.builds import BLOCKING_NS, NOT_BUILT
 from starling.protocol.resp.types import LATER, OK, ErrorReply
 from tests.cluster.commands.search.slow_node import SlowNode, run

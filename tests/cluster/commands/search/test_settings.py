@@ -2,7 +2,7 @@
 
 import pytest
 
-from starling.cluster.commands.search.slices import TIMED_OUT
+from starling.cluster.commands.querying.slices import TIMED_OUT
 from tests.cluster.commands.search.slow_node import SlowNode, run
 from tests.support.search_shards import Shards
 

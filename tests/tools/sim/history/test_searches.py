@@ -5,8 +5,8 @@ from collections import Counter
 import pytest
 from typer.testing import CliRunner
 
+from starling.cluster.commands.querying.fan_out import Coverage
 from starling.cluster.commands.search.shards import changes
-from starling.cluster.commands.search.shards.fan_out import Coverage
 from starling.tools.sim.autopilot.run import try_autopilot
 from starling.tools.sim.history.kinds import AUTOPILOT_GROUPS, SEARCH, select
 from starling.tools.sim.history.run import try_history

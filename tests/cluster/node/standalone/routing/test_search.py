@@ -2,8 +2,8 @@
 
 import pytest
 
+from starling.cluster.commands.querying.fan_out import Coverage
 from starling.cluster.commands.search.shards import share
-from starling.cluster.commands.search.shards.fan_out import Coverage
 from starling.cluster.node.standalone.routing.index_offers import IndexOffers
 from starling.cluster.search.catalog import Catalog
 from starling.cluster.server.node_calls import NodeCall, NodeCalls

@@ -5,7 +5,7 @@ from random import Random
 
 import pytest
 
-from starling.cluster.commands.search.shards.messages import Question
+from starling.cluster.commands.querying.messages import Question
 from starling.cluster.search.collecting import results
 from starling.cluster.search.query.options import SCORERS
 from starling.cluster.search.ranking.statistics import WANTED

@@ -11,7 +11,7 @@ class Question(NamedTuple):
     """Travels as the note of a request."""
 
     version: bytes
-    """That of the definitions which the entry node knows."""
+    """That of the index definitions which the entry node knows."""
     task: bytes
     """Each command gives it its own meaning."""
     slots: int

@@ -1,0 +1,1 @@
+"""What queries over many keys share: time slices, and the fan-out to all shards."""
