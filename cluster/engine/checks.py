@@ -235,6 +235,8 @@ def check_slot(server: Server, request: Request) -> Reply:
         origin=session.origin,
     )
     if error is not None:
+        if request.entry.spans_slots and not request.entry.is_search:
+            keys = request.argv[1:2]  # COMMAND shows this argument as a key.
         return _routing_error(request, for_key(session, error, keys[0]) if keys else error)
     if core.slot_map.own_migrations and slotset.contains(core.slot_map.held_slots, slot):
         # A script cannot wait halfway. It gets here only with a key that it has not declared.
@@ -258,8 +260,11 @@ def _slot_of(server: Server, request: Request, keys: list[bytes]) -> int:
 
 def _needs_home(server: Server, request: Request) -> bool:
     """Returns whether a request without keys is about whole databases, which other shards lack."""
-    if not server.is_spread(0) and (_spans_slots(request) or (server.is_sharded and request.entry.is_search)):
+    if server.is_sharded and request.entry.is_search and not server.is_spread(0):
         return True
+    for entry, _ in request.commands():
+        if entry.spans_slots and not server.is_spread(entry.queried_database(request.session)):
+            return True
     stream = request.session.origin.stream
     if (
         stream is None

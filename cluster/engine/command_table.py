@@ -194,10 +194,13 @@ class CommandEntry:
         return fits and not self.is_container
 
     def is_fanned_out(self, session: Session) -> bool:
-        """Returns whether a node of a sharded cluster only passes this request on to the shards, which apply
-        their own rules.
+        """Returns whether this node only passes the request on to the shards, which apply their own rules,
+        provided that its queried_database() is spread.
         """
-        return self.is_search and session.origin.stream is None
+        return (self.is_search or self.spans_slots) and session.origin.stream is None
+
+    def queried_database(self, session: Session) -> int:
+        return 0 if self.is_search else session.database
 
     def keys(self, argv: list[bytes]) -> list[bytes]:
         if not self.key_step:

@@ -263,7 +263,7 @@ class Engine:
         queued = self._queued(session) if found.name == "exec" else []
         request = Request(self._server, session, argv, found, queued)
         router, checks = session.origin.router, CHECKS if session.origin.stream is None else STREAM_CHECKS
-        if self._server.is_spread(0) and found.is_fanned_out(session):
+        if found.is_fanned_out(session) and self._server.is_spread(found.queried_database(session)):
             checks = FAN_OUT_CHECKS
         for check in SENTINEL_CHECKS if is_sentinel else checks if router is None else ENTRY_CHECKS:
             error = check(self._server, request)

@@ -130,7 +130,8 @@ class FastPath:
         """Covers _needs_home() in checks.py."""
         if entry.is_search:
             return not self._server.is_spread(0)
-        return session.stream is not None and not self._server.is_spread(session.database)
+        is_checked = entry.spans_slots or session.stream is not None
+        return is_checked and not self._server.is_spread(session.database)
 
     def _may_run_queue(self, session: Session) -> bool:
         """Returns whether EXEC may skip the pre-execution checks, provided that no node-wide condition (such

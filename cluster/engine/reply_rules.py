@@ -110,7 +110,7 @@ class ReplyRules:
                 return self._for_write(session, argv, self._replication.data_offset, aof_bytes)
             mark = self._unsafe.latest  # A script may have written to the AOF alone.
         if self._replication.primary is not None or (
-            self._server.is_spread(0) and entry.is_fanned_out(session)
+            entry.is_fanned_out(session) and self._server.is_spread(entry.queried_database(session))
         ):
             return None
         need = self._for_read(mark, has_acks=has_acks)

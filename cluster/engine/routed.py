@@ -200,10 +200,11 @@ def _check_stream(server: Server, request: Request) -> Reply:
     assert stream is not None and core is not None
     if stream.halt:
         return ErrorReply(stream.halt)
-    if stream.note and not server.is_spread(0):  # The query began before the cluster had shrunk.
-        stream.note = ()
+    entry = request.entry
+    if stream.note and not server.is_spread(entry.queried_database(request.session)):
+        stream.note = ()  # The query began before the cluster had shrunk.
         return OTHER_SPREAD
-    if stream.is_for_search and request.entry.spec.group == "search":
+    if stream.is_for_search and (entry.is_search or entry.spans_slots):
         return PASS
     if stream.is_for_search and not routes_clients(core):
         return _ONLY_SEARCH
@@ -251,4 +252,4 @@ ENTRY_CHECKS: Final[tuple[Check, ...]] = (*_CLIENT_CHECKS, _check_routable)
 """The entry node's role and data do not matter, or its LOADING would refuse another node's request."""
 
 FAN_OUT_CHECKS: Final[tuple[Check, ...]] = (*_CLIENT_CHECKS, checks.check_replica_access)
-"""The same holds for a search of all shards on a node's own port."""
+"""The same holds for a query of all shards on a node's own port."""

@@ -451,7 +451,7 @@ class ScriptCalls:
         """
         server, client = self._server, self._context.client
         if not entry.is_keyed:
-            is_wide = entry.is_search or entry.name in SEES_ONE_SHARD
+            is_wide = entry.is_search or entry.spans_slots or entry.name in SEES_ONE_SHARD
             return self._check_keyless(entry, argv, running) if is_wide else None
         if server.core is None and client.slot == _SEVERAL_SLOTS and self._has_left_slot:
             return None

@@ -26,7 +26,7 @@ class StreamState:
     is_loopback: bool
     """Whether this node is the entry node too, and so has another session for the client."""
     is_for_search: bool = True
-    """Whether only FT commands have run. Others need a cluster that uses standalone-port."""
+    """Whether only queries of all shards have run. Others need a cluster that uses standalone-port."""
     note: Sequence[bytes] = ()
     """What the entry node's handler has added to the next request."""
     halt: bytes = b"TRYAGAIN The stream has not begun"

@@ -235,7 +235,9 @@ class CommandSpec:
 
         Clients send FT.INFO and FT._LIST to a random node, and a cursor exists only where it was opened.
         """
-        return self.group == "search" and not self.name.startswith(("ft.info", "ft._list", "ft.cursor"))
+        if self.group == "search":
+            return not self.name.startswith(("ft.info", "ft._list", "ft.cursor"))
+        return "selects_keys" in self.hidden_flags
 
     @property
     def argc_min(self) -> int:
@@ -365,8 +367,11 @@ def _find(text: str) -> tuple[int | str, ...] | None:
     return (kind, *(int(number) for number in rest.split(",")))
 
 
-HIDDEN_FLAGS = frozenset(("may_replicate", "protected", "runs_scripts"))
-"""Command flags that only Starling's command dispatch uses. COMMAND INFO does not show them."""
+HIDDEN_FLAGS = frozenset(("may_replicate", "protected", "runs_scripts", "selects_keys"))
+"""Command flags that only Starling's command dispatch uses. COMMAND INFO does not show them.
+
+A command that `selects_keys` finds them itself in the selected database, on all shards if that is spread.
+"""
 
 
 def _flags(text: str) -> tuple[frozenset[str], frozenset[str]]:

@@ -172,12 +172,13 @@ def _describer(ctx: Context) -> Callable[[CommandSpec], Reply]:
 
 
 def _describe_sharded(spec: CommandSpec) -> Reply:
-    """redis-py has no rule for routing FT.HYBRID, and sends it only if it has a key. Any node will do."""
-    return describe(spec, (1, 1, 1) if spec.name == "ft.hybrid" else None)
+    """redis-py has no rule for FT.HYBRID and label queries, and sends them only if they have a key."""
+    needs_key = spec.name == "ft.hybrid" or "selects_keys" in spec.hidden_flags
+    return describe(spec, (1, 1, 1) if needs_key else None)
 
 
 def _describe_unsharded(spec: CommandSpec) -> Reply:
-    """Shows an index's name as a key, because redis-py follows a redirect only for a command that has one."""
+    """Shows the first argument as a key, since redis-py follows redirects only for commands with one."""
     return describe(spec, (1, 1, 1) if spec.spans_slots else None)
 
 

@@ -107,7 +107,7 @@ class Dispatcher:
             return not server.is_spread(0) if entry.is_search else server.spread.has_whole
         if server.is_spread(self._session.database) or entry.name == "flushall" or "pubsub" in entry.flags:
             return False
-        return entry.is_keyed or entry.name in ON_ALL_KEYS or is_custom(entry.spec)
+        return entry.is_keyed or entry.spans_slots or entry.name in ON_ALL_KEYS or is_custom(entry.spec)
 
     def after_request(self) -> None:
         """Passes on to the other nodes what a request has changed in the session."""

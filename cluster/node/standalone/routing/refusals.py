@@ -40,7 +40,7 @@ _NOT_ATOMIC: Final = ErrorReply(
 
 def _runs_at_home(entry: CommandEntry, kind: str, server: Server) -> bool:
     """Returns whether a command without keys needs no other shard, if the selected database is whole."""
-    if kind == limits.CUSTOM or entry.is_search:
+    if kind == limits.CUSTOM or entry.is_search or entry.spans_slots:
         return not (entry.is_search and server.is_spread(0))
     is_about_keys = entry.name in (*limits.SEES_ONE_SHARD, "swapdb") and not (
         entry.name == "flushall" and server.is_sharded
