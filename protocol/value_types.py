@@ -28,6 +28,16 @@ class Mover(Protocol):
         """Whether this step has done enough work."""
 
 
+class ValueIndex(Protocol):
+    """Finds the keys of one type by their values. Each database that has held such a key has its own."""
+
+    def update(self, key: bytes, value: Any) -> None:
+        """Notes the key's present value, or None if it has none of this type. It must not keep the value."""
+
+    def free(self, count: int) -> Iterator[bool]:
+        """Empties the index of a flushed database, and yields True after about so many allocations."""
+
+
 class KnownType(NamedTuple):
     """What a node knows of a type without loading its code."""
 
@@ -110,6 +120,8 @@ class ValueType(NamedTuple):
     """Yields short commands that create a large value at a missing key. Without it, one RESTORE does."""
     checks_size: bool = False
     """Whether RESTORE refuses a value beyond proto-max-bulk-len or maxmemory, as its own commands do."""
+    index: Callable[[], ValueIndex] | None = None
+    """Creates an empty index. A command that edits the indexed part of a value must call `db.reindex()`."""
 
 
 class DeclaredValue:
@@ -174,6 +186,8 @@ DECLARED: dict[type, ValueType] = {}
 """The declarations of the types that have been loaded, by the class of their values."""
 BY_RDB_TYPE: dict[int, KnownType] = {}
 """The types that have an RDB type of their own."""
+INDEXED: dict[type, Callable[[], ValueIndex]] = {}
+"""The `index` of those that have one."""
 _BY_NAME: dict[str, ValueType] = {}
 
 
@@ -185,6 +199,8 @@ def announce(known: KnownType) -> None:
 
 def declare(kind: type[DeclaredValue], declared: ValueType) -> None:
     DECLARED[kind] = _BY_NAME[declared.name.decode()] = declared
+    if declared.index is not None:
+        INDEXED[kind] = declared.index
 
 
 def declared_type(name: str, version: int | None = None) -> ValueType | None:

@@ -168,6 +168,7 @@ class KeyEffects:
         if not self._is_replaced and not self._log and (error := self._refusal()) is not None:
             self._undo()
             raise error
+        self.database.reindex(self.key)  # The handler may have assigned to the entry.
         if value is None or is_empty(value):
             return [(b"del", [b"DEL", self.key])]
         # The handler may have assigned to the entry or given hash fields a TTL, so update the expiry indexes.

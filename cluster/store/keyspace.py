@@ -201,8 +201,8 @@ class Keyspace(ExpiringTables):
                 self.on_new(key)
         else:
             self._touch(entry)
-            if (old := slot.overwrite(key, entry, value)) is not None:
-                self._free_lazily(old)
+            if (old := slot.overwrite(key, entry, value)) is not None or type(value) is not bytes:
+                self._replaced(key, old, value)
             if expire_ms or expiry_of(entry):
                 earliest_ms = slot.earliest_ms
                 change = slot.set_expiry(key, entry, expire_ms)
@@ -236,8 +236,8 @@ class Keyspace(ExpiringTables):
             self.put(key, value)
             return
         slot = self.slots[key_slot(key)]
-        if (old := slot.overwrite(key, entry, value)) is not None:
-            self._free_lazily(old)
+        if (old := slot.overwrite(key, entry, value)) is not None or type(value) is not bytes:
+            self._replaced(key, old, value)
 
     def set_access(self, key: bytes, at_ms: int) -> None:
         """Sets the last access time of an existing key."""

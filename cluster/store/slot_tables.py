@@ -23,6 +23,7 @@ from starling.cluster.store.table import Slot
 from starling.cluster.store.values.storage import STEP_ELEMENTS, Freeable
 from starling.cluster.store.values.types import Value
 from starling.protocol.keyslot import SLOTS, key_slot
+from starling.protocol.value_types import INDEXED
 
 END_OF_TIME_MS = (1 << 63) - 1
 
@@ -87,6 +88,23 @@ class SlotTables:
             self._count += 1
             if expire_ms:
                 self.expiry.update(number, slot, 1)
+        if type(value) is not bytes and type(value) in INDEXED:
+            self.reindex(key)
+
+    def _replaced(self, key: bytes, old: Freeable | None, value: Value | None) -> None:
+        """Follows a deletion or overwrite in which more than plain strings are involved."""
+        if old is not None:
+            self._free_lazily(old)
+        if type(old) in INDEXED or type(value) in INDEXED:
+            self.reindex(key)
+
+    def reindex(self, key: bytes) -> None:
+        """Makes the indexes agree with what is stored at a key."""
+        value = self._stored_value(key)
+        if type(value) in INDEXED and type(value) not in self.field_expiry.indexes:
+            self.field_expiry.indexes[type(value)] = INDEXED[type(value)]()
+        for kind, index in self.field_expiry.indexes.items():
+            index.update(key, value if type(value) is kind else None)
 
     def discard(self, key: bytes) -> bool:
         """Deletes a key, even an expired one, without reporting an expiry. Returns whether it existed."""
@@ -111,7 +129,7 @@ class SlotTables:
         if not slot.count & (slot.count - 1):  # zero or a power of two, so the cost of shrinking is amortized
             self.shrink_slot(number)
         if (old := collection_in(entry)) is not None:
-            self._free_lazily(old)
+            self._replaced(key, old, None)
         return entry
 
     def _free_lazily(self, value: Freeable) -> None:
@@ -256,6 +274,7 @@ class SlotTables:
         self.slots, self._filled, self._count = _EMPTY_SLOTS, _NONE_FILLED, 0
         self.expiry = ExpiryIndex()
         self.field_expiry.clear()
+        self.field_expiry.indexes = {}
         self._postponed_hashes.clear()
         self._keys_replaced(None if self.sizes() is None else Ledger())
 
@@ -273,6 +292,10 @@ class SlotTables:
         self._count, other._count = other._count, self._count
         self.expiry, other.expiry = other.expiry, self.expiry
         self.field_expiry.swap(other.field_expiry)
+        self.field_expiry.indexes, other.field_expiry.indexes = (
+            other.field_expiry.indexes,
+            self.field_expiry.indexes,
+        )
         for each, slot in hidden:
             each.hide_slot(slot)
         sizes = self.sizes()
@@ -321,6 +344,9 @@ class SlotTables:
                     self.expiry.set_local(key, 0)
                 if self.ledger is not None:
                     self.ledger.report_size(self.slots, key)
+        for index in self.field_expiry.indexes.values():
+            for key in dropped:
+                index.update(key, None)
         if self.lazy_free is not None:
             self.lazy_free.add_slot(dropped)
         return count
