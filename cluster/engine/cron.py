@@ -57,7 +57,7 @@ class EngineCron:
             return
         try:
             self._retry_postponed()
-            if server.search.indexes or server.queries.cursors.open:
+            if server.search.indexes or server.queries.cursors.open or server.queries.postponed:
                 server.queries.tick()
                 server.search.tick()
             if server.tracking.is_used:

@@ -8,6 +8,7 @@ from __future__ import annotations
 from typing import Final
 
 from starling.cluster.server.client_info import describe
+from starling.cluster.server.context import Context
 from starling.cluster.server.server import Server
 from starling.cluster.session.acl.denials import AclLogEntry
 from starling.cluster.session.acl.selector import Denial, Reason
@@ -70,6 +71,13 @@ def _denial(
         name = spec.name.encode() if found.reason is Reason.COMMAND else argv[found.position]
         log_denial(server, session, found.reason.name.lower(), context, name, session.user)
     return found
+
+
+def log_key_denial(ctx: Context, name: bytes) -> None:
+    """For a handler that finds out by itself which keys it would read."""
+    server, client = ctx.server, ctx.client
+    where = "lua" if client is not ctx.session else "multi" if server.runner.is_nested() else "toplevel"
+    log_denial(server, client, "key", where, name, client.user)
 
 
 def log_denial(

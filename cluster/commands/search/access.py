@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final, TypeVar
 
 from starling.cluster.commands.querying.slices import POSTPONE, Calls, run_steps
 from starling.cluster.search.steps import FieldNotBuilt
-from starling.cluster.server.acl_errors import log_denial
+from starling.cluster.server.acl_errors import log_key_denial
 from starling.cluster.server.context import Context
 from starling.cluster.session.acl.selector import ANY, READ
 from starling.cluster.session.session import Kind
@@ -46,9 +46,7 @@ def may_access(ctx: Context, schema: Schema, *, deletes: bool = False) -> bool:
 def check_access(ctx: Context, schema: Schema, *, deletes: bool = False) -> None:
     """Like may_access(), but raises CommandError and adds to ACL LOG."""
     if not may_access(ctx, schema, deletes=deletes):
-        server, client = ctx.server, ctx.client
-        where = "lua" if client is not ctx.session else "multi" if server.runner.is_nested() else "toplevel"
-        log_denial(server, client, "key", where, schema.name, client.user)
+        log_key_denial(ctx, schema.name)
         raise CommandError(NO_PERMISSION)
 
 

@@ -2,6 +2,7 @@
 
 from functools import partial
 
+from starling.cluster.commands.timeseries import selecting  # noqa: F401 - it declares the label queries
 from starling.cluster.spec.deferred import Family
 
 _SETTINGS = (

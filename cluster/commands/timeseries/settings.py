@@ -49,6 +49,7 @@ def _alter(ctx: Context, key: bytes, args: tuple[bytes, ...]) -> Reply:
         series.ignored_ms, series.ignored_change = wanted.ignored_ms, wanted.ignored_change
     if find(args, b"labels"):
         series.labels = wanted.labels
+        ctx.db.reindex(key)
     series.is_filling = False
     ctx.changed(key, b"ts.alter")
     return OK

@@ -5,7 +5,7 @@ from __future__ import annotations
 from math import nan
 
 from starling.cluster.store.timeseries import words
-from starling.cluster.store.timeseries.aggregators import LAST, TWA, Aggregate, bucket_end, bucket_start
+from starling.cluster.store.timeseries.aggregators import LAST, SUM, TWA, Aggregate, bucket_end, bucket_start
 from starling.cluster.store.timeseries.reader import Query, Reader
 from starling.cluster.store.timeseries.samples import time_at, value_at
 from starling.cluster.store.values.signals import handle_signals
@@ -132,7 +132,7 @@ class _Scan:
 
 
 def reduce_rows(rows: bytearray, code: int) -> bytearray:
-    """Reduces each run of equal timestamps in ascending rows to one sample."""
+    """Reduces each run of equal timestamps to one sample. Unlike that of a bucket, an empty sum is NaN."""
     found, aggregate, first, size = bytearray(), Aggregate(code), 0, len(rows) >> 4
     while first < size:
         time, end = time_at(rows, first), first + 1
@@ -140,7 +140,8 @@ def reduce_rows(rows: bytearray, code: int) -> bytearray:
             end += 1
         aggregate.open(time)
         aggregate.add(rows, first, end)
-        words.append_row(found, time, aggregate.result(time, -1, _NAN))
+        is_void = not aggregate.count and code == SUM
+        words.append_row(found, time, _NAN if is_void else aggregate.result(time, -1, _NAN))
         if first >> 18 != end >> 18:
             handle_signals()
         first = end

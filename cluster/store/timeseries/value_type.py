@@ -9,6 +9,7 @@ from sys import getsizeof
 
 from starling.cluster.store import dump
 from starling.cluster.store.timeseries import rdb
+from starling.cluster.store.timeseries.label_index import LabelIndex
 from starling.cluster.store.timeseries.series import Series, TimeSeries
 from starling.protocol.rdb.module_data import load_fields
 from starling.protocol.value_types import Mover, ValueType, declare
@@ -100,5 +101,6 @@ declare(
         defragment=_defragment,
         commands=_commands,
         checks_size=True,
+        index=LabelIndex,
     ),
 )

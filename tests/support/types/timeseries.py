@@ -2,6 +2,8 @@
 
 from random import Random
 
+from tests.support.label_queries import draw_labels, label_query
+
 SOURCES = (b"{t}1", b"{t}2")
 DESTINATIONS = (b"{t}3", b"{t}4", b"{t}5")
 KEYS = (*SOURCES, *DESTINATIONS)
@@ -90,6 +92,10 @@ class Requests(Random):
             return [b"DEL", self.choice(KEYS)]
         if share < 0.015:
             return [self.one_of("RENAME COPY"), *self.sample(KEYS, 2)]
+        if share < 0.1 and self.is_newest:
+            return label_query(self)
+        if share < 0.12 and self.is_newest:
+            return [b"TS.ALTER", self.key(), b"LABELS", *draw_labels(self)]
         (name,) = self.choices([*WEIGHTS], [*WEIGHTS.values()])
         argv = [b"TS." + name.encode(), *self._arguments(name)]
         return argv[: self.randrange(1, len(argv))] if self.random() < 0.02 else argv
