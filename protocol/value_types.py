@@ -213,6 +213,13 @@ def declared_type(name: str, version: int | None = None) -> ValueType | None:
     return declared if version is None or version in declared.readable_versions else None
 
 
+def load_types(category: str) -> None:
+    """Declares the types of a command group, which must precede their first value."""
+    for each in KNOWN.values():
+        if each.category == category:
+            declared_type(each.name.decode())
+
+
 def own_format(kind: int, version: int) -> OwnFormat | None:
     """Loads the type that has this number in an RDB version, if any. Valkey numbers its types differently."""
     if kind not in BY_RDB_TYPE or version >= versions.VALKEY_9:

@@ -14,6 +14,7 @@ from importlib import import_module
 from typing import Any
 
 from starling.cluster.spec.command import Handler, command
+from starling.protocol.value_types import load_types
 
 DEFERRED_PACKAGES: set[str] = set()
 """The packages of commands whose modules are not imported at the start."""
@@ -22,11 +23,13 @@ DEFERRED_PACKAGES: set[str] = set()
 class DeferredHandler:
     """Stands in for a handler. The engine replaces it at the first call."""
 
-    def __init__(self, path: str, summary: str) -> None:
+    def __init__(self, path: str, group: str, summary: str) -> None:
+        self._group = group
         self._module, _, self._name = path.rpartition(".")
         self.__doc__ = summary
 
     def load(self) -> Handler:
+        load_types(self._group)
         handler: Handler = getattr(import_module(self._module), self._name)
         return handler
 
@@ -44,4 +47,4 @@ class Family:
     def command(self, handler: str, name: str, syntax_text: str, summary: str, **details: Any) -> None:
         """Declares a command as `@command` does. `handler` is "module.function", within the package."""
         declare = command(name, syntax_text, **self._shared | details)
-        declare(DeferredHandler(f"{self._package}.{handler}", summary))
+        declare(DeferredHandler(f"{self._package}.{handler}", self._shared["group"], summary))

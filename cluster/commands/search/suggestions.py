@@ -8,6 +8,7 @@ from __future__ import annotations
 from array import array
 from functools import partial
 
+import starling.cluster.store.suggestions.value_type  # noqa: F401 - importing it declares the type
 from starling.cluster.commands.arguments import float64, integer
 from starling.cluster.server.context import Context
 from starling.cluster.spec.command import command
