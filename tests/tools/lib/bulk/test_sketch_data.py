@@ -93,6 +93,7 @@ def test_import_slot_moves_and_restore(kind, decay, launch, tmp_path, starling, 
         before("CLUSTER IMPORTAPPLY", lambda: [source.do(*request) for request in writes(1)])
         starling("import", source.address, side.address, "--yes")
         assert values(*primaries) == values(source)
+        assert b"CROSSSLOT" in str(side.ask(primaries[0], ("CMS.MERGE", "{large86}cms", 1, "cms"))).encode()
         fill(model, decay)
         side.ask(model, *writes(1))
         for seed, method in enumerate(("atomic", "keys"), 2):

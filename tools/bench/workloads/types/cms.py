@@ -8,12 +8,13 @@ from __future__ import annotations
 from functools import partial
 
 from starling.tools.bench.workloads.cases import Case, on, repeated
+from starling.tools.bench.workloads.datasets import Dataset
 from starling.tools.bench.workloads.sketches import Sketches, run_beside_modules
 
 TITLE = "Count-min sketches"
 
 _sketches = partial(Sketches, "cms", siblings=3, add="CMS.INCRBY", counted=True)
-_SIZES = {
+_SIZES: dict[str, Dataset] = {
     "50": _sketches(2000, 50, create="CMS.INITBYDIM 50 5"),
     "20k": _sketches(5, 20_000, create="CMS.INITBYDIM 20000 10"),
 }

@@ -8,11 +8,12 @@ from __future__ import annotations
 from functools import partial
 
 from starling.tools.bench.workloads.cases import Case, on, repeated
+from starling.tools.bench.workloads.datasets import Dataset
 from starling.tools.bench.workloads.sketches import Sketches, run_beside_modules
 
 TITLE = "Cuckoo filters"
 
-_SIZES = {
+_SIZES: dict[str, Dataset] = {
     "50": Sketches("cuckoo", 5000, 50, create="CF.RESERVE 200", add="CF.INSERT ITEMS"),
     "50k": Sketches("cuckoo", 10, 50_000, create="CF.RESERVE 200000", add="CF.INSERT ITEMS"),
 }

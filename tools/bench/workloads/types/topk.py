@@ -8,12 +8,13 @@ from __future__ import annotations
 from functools import partial
 
 from starling.tools.bench.workloads.cases import Case, on, repeated
+from starling.tools.bench.workloads.datasets import Dataset
 from starling.tools.bench.workloads.sketches import Sketches, run_beside_modules
 
 TITLE = "Top-k"
 
 _sketches = partial(Sketches, "topk", add="TOPK.INCRBY", counted=True)
-_SIZES = {
+_SIZES: dict[str, Dataset] = {
     "50": _sketches(2000, 50, create="TOPK.RESERVE 10"),
     "5k": _sketches(10, 5000, create="TOPK.RESERVE 1000 4000 5 0.9"),
 }
