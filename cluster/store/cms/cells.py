@@ -25,9 +25,9 @@ def increase(cells: bytearray, index: int, amount: int) -> int:
     return value
 
 
-def last_pair(cells: bytearray, first: int, end: int) -> int:
-    """Returns the number of the last pair of cells before pair `end` that begins with `first`, or -1."""
-    return next((pair for pair in reversed(range(end)) if cell(cells, 2 * pair) == first), -1)
+def find_pair(cells: bytearray, first: int, start: int) -> int:
+    """Returns the number of the next pair of cells from pair `start` on that begins with `first`, or -1."""
+    return next((pair for pair in range(start, len(cells) // 8) if cell(cells, 2 * pair) == first), -1)
 
 
 def set_to_sum(target: bytearray, sources: list[bytearray], weights: list[int]) -> bool:

@@ -2,7 +2,7 @@ cimport cython
 from libc.stdint cimport uint32_t, uint64_t
 
 from starling.cluster.store.bloom.murmur cimport murmur2
-from starling.cluster.store.cms.cells cimport cell, increase, last_pair, set_cell
+from starling.cluster.store.cms.cells cimport cell, find_pair, increase, set_cell
 
 cdef uint32_t _FINGERPRINT_SEED
 cdef uint64_t _MULTIPLIER, _INCREMENT, _MASK
@@ -26,7 +26,7 @@ cdef class Ranking:
         left=cython.longlong,
     )
     cpdef object add(self, bytes item, long long amount)
-    @cython.locals(counts=list, used=list, at=Py_ssize_t)
+    @cython.locals(size=Py_ssize_t, keys=list, at=Py_ssize_t, count=cython.longlong, key=cython.longlong)
     cpdef list ranked(self)
     cdef inline Py_ssize_t _bucket(self, bytes item, size_t row) except -1
     @cython.locals(at=Py_ssize_t)

@@ -12,7 +12,7 @@ Source: Gong et al., "HeavyKeeper: An Accurate Algorithm for Finding Top-k Eleph
 from __future__ import annotations
 
 from starling.cluster.store.bloom.murmur import murmur2
-from starling.cluster.store.cms.cells import cell, increase, last_pair, set_cell
+from starling.cluster.store.cms.cells import cell, find_pair, increase, set_cell
 from starling.cluster.store.values.signals import handle_signals
 
 _FINGERPRINT_SEED = 1919
@@ -74,10 +74,15 @@ class Ranking:
 
     def ranked(self) -> list[int]:
         """Returns the positions of the heap entries that have a count, the highest first."""
-        counts = [cell(self.heap, 2 * at + 1) for at in range(len(self.items))]
-        used = [at for at in range(len(counts)) if counts[at]]
-        used.sort(key=counts.__getitem__, reverse=True)
-        return used
+        size, keys = len(self.items), []
+        for at in range(size):
+            if count := cell(self.heap, 2 * at + 1):
+                keys.append(at - count * size)  # noqa: PERF401 - a generator is slow when compiled
+        keys.sort()
+        for at in range(len(keys)):
+            key = keys[at]
+            keys[at] = key % size
+        return keys
 
     def _bucket(self, item: bytes, row: int) -> int:
         if row & 63 == 63:
@@ -87,9 +92,9 @@ class Ranking:
     def _position(self, item: bytes, fingerprint: int) -> int:
         if len(self.items) > 4096:
             handle_signals()
-        at = last_pair(self.heap, fingerprint, len(self.items))
+        at = find_pair(self.heap, fingerprint, 0)
         while at >= 0 and self.items[at] != item:
-            at = last_pair(self.heap, fingerprint, at)
+            at = find_pair(self.heap, fingerprint, at + 1)
         return at
 
     def _wear_down(self, at: int, held: int, amount: int) -> int:
@@ -133,8 +138,7 @@ def _chance(decay: float, count: int) -> int:
     """Returns decay ** count. The digits of pow() would depend on the C library."""
     result = _CERTAIN
     while count and result >= 1:
-        if count & 1:
-            result *= decay
+        result *= decay if count & 1 else 1.0
         decay *= decay
         count >>= 1
     return int(result)
