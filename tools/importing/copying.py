@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import re
 import time
 from collections.abc import Callable, Iterable, Mapping
@@ -12,6 +13,7 @@ from rich.filesize import decimal
 
 from starling.protocol.rdb.errors import UnsupportedKey, quote_key
 from starling.protocol.search_definitions import REDIS_MODULE_TYPE
+from starling.tools.importing.counters import Counters
 from starling.tools.importing.indexes import IndexCopy
 from starling.tools.importing.options import ImportOptions
 from starling.tools.importing.routing import StreamRouter
@@ -63,6 +65,8 @@ class Copy:
         self.indexes = IndexCopy(skips=options.skip_unsupported)
         self.skipped = SkippedKeys(source.spread)
         self._target, self._database, self._spread = target, options.database, source.spread
+        self._counters: dict[frozenset[int], Counters] = {}
+        self._began_s = time.monotonic()
         self._last_database = 0
         """The highest one that the target is known to have."""
         self._blame, self._forwards_functions = source.blamed, source.streams_functions
@@ -162,6 +166,8 @@ class Copy:
     def _check(self, survey: Survey, target: FrozenTarget) -> None:
         if survey.unfit.count:
             raise AdminError(f"the target cannot hold {counted(survey.unfit.count, 'key')}: {survey.unfit}")
+        if survey.split_rules.count:
+            raise AdminError(survey.describe_split_rules())
         self._require_database(max(survey.keys, default=0))
         target.require_memory(target.layout, survey.slot_bytes)
         for primary in self._target.primaries():
@@ -197,13 +203,14 @@ class Copy:
                 raise AdminError(f"verification found {counted(keys.count, 'key')} {kind} ({keys})")
         if any(map(self._decides_indexes, feeds)):
             self.indexes.replace(writers, survey.indexes)
-        for feed in feeds.values():
+        for some, feed in feeds.items():
             feed.release_snapshot()
+            self._counters[some] = Counters(feed, self._began_s)
 
-    def drain(self, ends: Mapping[frozenset[int], Position], writers: Writers) -> None:
+    def drain(self, ends: Mapping[frozenset[int], Position], writers: Writers, *, is_last: bool) -> None:
         """Applies each stream exactly up to a position that its source has reported."""
         for slots, end in ends.items():
-            feed = self.feeds[slots]
+            feed, counters = self.feeds[slots], self._counters[slots]
             router = StreamRouter(
                 writers,
                 slots,
@@ -215,10 +222,15 @@ class Copy:
             )
             while feed.offset < end.offset:
                 with self._blame():
-                    writes = [*feed.take(end)]
+                    writes = [*counters.mended(feed.take(end))]
                 router.apply(self.skipped.filtered(writes, slots) if self.indexes.skips else writes)
             if (feed.replication_id, feed.offset) != end:
                 raise SourceUnavailableError(f"{show(feed.address)} has restarted or failed over")
+            router.apply(counters.due(end.offset))
+            with self._blame():
+                counters.read()
+            if is_last:
+                router.apply(counters.due(math.inf))
 
     def catch_up(self, drain: Callable[[], object]) -> None:
         """Calls `drain` until that takes only a moment."""

@@ -227,7 +227,7 @@ class Import:
             self._closed_at_s, self._may_be_demoted = time.monotonic(), switch.makes_replica
             switch.stop_writes(self._drain)
             self._proof = Proof(self._source)
-            self._verify()
+            self._verify(is_closed=True)
             self._copy.report_skipped(is_source_replaced=switch.makes_replica)
             writers.require_same_shards()
             switch.require_closed(writers.clients[0])
@@ -327,7 +327,7 @@ class Import:
             "the source", step, lambda each: isinstance(each, SourceUnavailableError), timeout_s, say
         )
 
-    def _drain(self) -> list[dict[str, str]]:
+    def _drain(self, *, is_last: bool = False) -> list[dict[str, str]]:
         """Applies the streams up to the sources' current offsets, and returns their INFO at those."""
         self._source.require_no_reshard()
         sources, writers = self._source.read(), self._writers
@@ -335,14 +335,14 @@ class Import:
             slots: Position(each["master_replid"], int(each["master_repl_offset"]))
             for slots, each in sources.items()
         }
-        self._copy.drain(ends, writers)
+        self._copy.drain(ends, writers, is_last=is_last)
         writers.require_import()
         if not self._target.is_source_open():
             writers.wait_for_replicas()
         return [*sources.values()]
 
-    def _verify(self) -> None:
-        self._keys = self._copy.verify_totals(self._drain(), self._writers)
+    def _verify(self, *, is_closed: bool = False) -> None:
+        self._keys = self._copy.verify_totals(self._drain(is_last=is_closed), self._writers)
         if not self._source.streams_functions:
             self._writers.set_libraries(self._source.libraries())
 

@@ -40,6 +40,10 @@ _NOT_RUN = ("NOREPLICAS Not enough good replicas", "NOREPLICAS What this node ho
 """Unlike the timeout of an acknowledgment, these replies mean that a request has changed nothing."""
 
 
+class MayFail(list[bytes]):
+    """A command whose error does not show that the target's data differs."""
+
+
 class ReplicaLagError(WaitTimeoutError):
     """The target's replicas have not caught up in time, while the source refused writes."""
 
@@ -260,7 +264,7 @@ def _check_replay(batches: Sequence[Batch], replies: list[Any]) -> None:
     """The writes succeeded on the source, so an error means that the data differs."""
     commands = chain.from_iterable(some for _, some in batches)
     for argv, reply in zip(commands, replies, strict=True):
-        if isinstance(reply, ServerError):
+        if isinstance(reply, ServerError) and not isinstance(argv, MayFail):
             start = " ".join(quote_key(arg) for arg in argv[:2] if isinstance(arg, bytes))
             raise AdminError(f"the target cannot apply a write of the source ({start}): {reply.reply}")
 

@@ -207,6 +207,8 @@ class Restore:
             raise AdminError(f"no key matches {' or '.join(map(quote_key, patterns))}{expired}")
         if survey.unfit.count:
             raise AdminError(f"the target cannot hold {counted(survey.unfit.count, 'key')}: {survey.unfit}")
+        if survey.split_rules.count:
+            say(f"warning: {survey.describe_split_rules()}")
         if survey.superseded and not options.replace:
             raise AdminError(
                 f"the files have {counted(survey.superseded, 'duplicate key')}, such as "

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterator
 
+from starling.cluster.store.timeseries.series import TimeSeries
+from starling.protocol.keyslot import key_slot
 from starling.protocol.rdb.errors import CorruptPayload, UnsupportedKey
 from starling.protocol.rdb.file_records import KeyRecord
 from starling.protocol.rdb.records import HashRecord, ListRecord, Record, StreamRecord
@@ -24,6 +26,7 @@ from starling.tools.lib.bulk.writing.large_values import (
 )
 from starling.tools.lib.bulk.writing.target import Target
 from starling.tools.lib.console.stages import Findings, Stage
+from starling.tools.lib.console.units import counted
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.nodes.spread import is_mixed, slot_in
 
@@ -59,6 +62,8 @@ class Survey:
         self.unsupported = Findings()
         self.unfit = Findings()
         """The keys that Starling can read, but that this target cannot hold."""
+        self.split_rules = Findings()
+        """The time series of spread databases whose compaction rules lead to another slot."""
         self._inputs = inputs
         self._target = target
         self._duplicates: Duplicates | None = None
@@ -162,6 +167,8 @@ class Survey:
         """Records what the key needs. Returns why the target cannot hold it, or ""."""
         target = self._target
         string_bytes, total_bytes, largest = 0, 0, len(key.key)
+        if isinstance(key, KeyRecord) and isinstance(key.record, TimeSeries):
+            self._check_rules(key, key.record)
         for index, piece in enumerate([key.record] if isinstance(key, KeyRecord) else key.pieces()):
             if self._needs_field_expiry(piece):
                 return "the target does not support hash field TTLs"
@@ -187,6 +194,19 @@ class Survey:
             if size > limit.size_bytes:
                 return f"needs a {limit.directive} of {size:,} bytes"
         return ""
+
+    def _check_rules(self, key: KeyRecord, series: TimeSeries) -> None:
+        database = key.database if self._inputs.database is None else 0
+        slots = {key_slot(each) for each in (key.key, *(rule.destination for rule in series.root.rules))}
+        if len(slots) > 1 and database in self._target.spread:
+            self.split_rules.add(key.database, key.key)
+
+    def describe_split_rules(self) -> str:
+        return (
+            f"a compaction rule leads to another slot from {counted(self.split_rules.count, 'key')} "
+            f"({self.split_rules}), so shards refuse their writes. Give both keys of a rule one hash tag, "
+            "or keep the database whole"
+        )
 
     def _add_commands(self, key: KeyRecord | LargeKey, piece: Record) -> None:
         if isinstance(key, KeyRecord) and not needs_pieces(piece, values.weight(piece)):
