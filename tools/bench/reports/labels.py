@@ -14,6 +14,7 @@ from starling.tools.bench.workloads.defaults import COMMON, DURABLE, NO_DISK
 from starling.tools.bench.workloads.flat_forms import FORMS
 from starling.tools.bench.workloads.large import large_cases
 from starling.tools.bench.workloads.shapes import shapes
+from starling.tools.bench.workloads.types import TYPES
 
 _CASES = {case.id: case for case in (*COMMANDS, *large_cases(1))}
 _CASES |= {f"growth:{case.id}": case for case in FORMS}
@@ -57,6 +58,7 @@ _FORMS = {
     "small-set": "with a small set",
 }
 """The parts of a command's ID that its keywords and its data do not explain."""
+_TYPE_ROWS = {row_id for each in TYPES.values() for row_id in each.ids()}
 _BLOOM_FORMS = {"absent": "of an absent item", "present": "of a present item", "create": "of a first item"}
 _JSON_FORMS = {
     "whole": "of the root",
@@ -196,6 +198,8 @@ def _subject(row_id: str) -> str:
         subject = "memory" if family == "bf.memory" else family.upper()
         forms = [_BLOOM_FORMS[part] for part in parts[:-1]]
         return f"{' '.join((subject, *forms))}, on filters with {parts[-1].replace('k', ',000')} items"
+    if row_id in _TYPE_ROWS:
+        return f"{'memory' if family.endswith('.memory') else family.upper()} ({', '.join(parts)})"
     return _json(family, *parts) if family.startswith("json.") else _FAMILIES[family](*parts)
 
 

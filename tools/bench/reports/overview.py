@@ -16,6 +16,7 @@ from starling.tools.bench.reports.table import Cells
 from starling.tools.bench.reports.workload_report import command_mean, headlines
 from starling.tools.bench.workloads.catalog import WORKLOADS
 from starling.tools.bench.workloads.sharded_search import NODES, costs_by_query
+from starling.tools.bench.workloads.types import TYPES
 
 _DIRECT = "deployed:(async|acks|always|always-acks):.*"
 _SUMMARIES = {
@@ -58,6 +59,12 @@ _SUMMARIES = {
     "Bloom filters, beside Redis with RedisBloom": (
         ("CPU time", "bloom", r"bf\.(?!memory).*"),
         ("Memory", "bloom", r"bf\.memory:.*"),
+    ),
+    "Time series, sketches and arrays, beside Redis with their modules": tuple(
+        (f"{each.TITLE}: {figure}", name, pattern)
+        for name, each in TYPES.items()
+        if name != "bloom"
+        for figure, pattern in (("CPU time", r"(?!.*\.memory:).*"), ("memory", r".*\.memory:.*"))
     ),
     "Search, beside Redis with RediSearch": (
         ("CPU time of queries without sorting", "search", r"search\.(tag|range|text|aggregate).*"),

@@ -28,6 +28,7 @@ from starling.tools.bench.workloads.documents import COUNTER, TENFOLD
 from starling.tools.bench.workloads.large import CPU, PEAK
 from starling.tools.bench.workloads.production import ALL_SETTINGS
 from starling.tools.bench.workloads.sharded_search import costs_by_query
+from starling.tools.bench.workloads.types import TYPES
 
 Results: TypeAlias = Mapping[str, Sequence[Row]]
 """The rows of each section that has run, by the section's name."""
@@ -349,7 +350,8 @@ def _remarks(results: Results) -> Iterator[str]:
         if row.value(STARLING.name) is None:
             reason = row.errors.get(STARLING.name, "its data could not be loaded")
             yield f"Not counted, because Starling failed: {row.id} ({reason})."
-    for name, module in (("JSON", "RedisJSON"), ("Bloom", "RedisBloom"), ("Search", "RediSearch")):
+    modules = {"JSON": "RedisJSON", "Search": "RediSearch", **dict.fromkeys(TYPES, "their module")}
+    for name, module in modules.items():
         if (section := results.get(name.lower())) and not _ratios(section):
             yield f"To compare the {name} rows, set {MODULES_VARIABLE} to a redis-server that loads {module}."
             rows = [row for row in rows if row not in section]
