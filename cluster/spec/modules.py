@@ -16,6 +16,7 @@ MODULE_OF_GROUP: Final = {
     "json": Module("ReJSON", 20803),
     **dict.fromkeys(("search", "suggestion"), Module("search", 21005)),
     **dict.fromkeys(("bloom", "cuckoo", "cms", "topk", "tdigest"), Module("bf", 20802)),
+    "timeseries": Module("timeseries", 11202),
 }
 """The module that has each group of commands in Redis."""
 MODULES: Final = tuple(dict.fromkeys(MODULE_OF_GROUP.values()))

@@ -31,7 +31,7 @@ def test_loading_fails_even_with_the_module_command_enabled(request_: str, harne
 def test_json_is_listed_as_the_module_that_clients_look_for(local) -> None:
     listed = [
         {b"name": name, b"ver": version, b"path": b"", b"args": []}
-        for name, version in ((b"ReJSON", 20803), (b"search", 21005), (b"bf", 20802))
+        for name, version in ((b"ReJSON", 20803), (b"search", 21005), (b"bf", 20802), (b"timeseries", 11202))
     ]
     assert local.call("MODULE", "LIST") == local.call("HELLO", 3)[b"modules"] == listed
     assert b"\r\nmodule:name=ReJSON,ver=20803,api=1," in local.raw("INFO", "modules")
