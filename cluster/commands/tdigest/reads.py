@@ -73,7 +73,7 @@ def info(ctx: Context, key: bytes) -> Reply:
     sketch, reply = existing(ctx, key), _UNFILLED[:]
     reply[1], reply[3], reply[5] = sketch.compression, sketch.capacity(), sketch.count
     reply[9] = reply[13] = _whole(sketch.weight)
-    reply[15], reply[17] = sketch.compressions & _INT64_MAX, 16 * sketch.capacity() + 8
+    reply[15], reply[17] = sketch.compressions, 16 * sketch.capacity() + 8
     return MapReply(reply) if ctx.session.protocol == 3 else reply
 
 

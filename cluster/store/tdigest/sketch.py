@@ -118,7 +118,7 @@ class Sketch(DoubleArray):
             before = centroids[2 * at + 1]
         self.count = self._sorted = count
         self._centroids = 0
-        self.compressions += 1
+        self.compressions = self.compressions + 1 & 0x7FFFFFFFFFFFFFFF
 
     def finish_write(self) -> None:
         """An inexact total depends on the order of the additions, so this takes one that all copies share."""

@@ -47,6 +47,7 @@ def _load(_version: int, fields: list[Field]) -> TDigest:
         1 <= compression <= COMPRESSION_MAX
         and compression.is_integer()
         and count <= capacity == 6 * compression + 10
+        and compressions < 1 << 63
         and len(fields) == _HEADER_FIELDS + 2 * count
         and 0 <= weight <= _WEIGHT_MAX
     ):
