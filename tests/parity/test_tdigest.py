@@ -9,14 +9,11 @@ All digits must agree. So both servers get requests that avoid the cases in whic
 - RedisBloom cannot estimate from, or save, a sole observation.
 """
 
-from struct import pack
-
 import pytest
 
-from starling.protocol.rdb.module_data import read_fields, read_id
-from starling.protocol.rdb.source import Source
 from tests.parity.recorded import Comparison
 from tests.support.frames import parse_reply
+from tests.support.redisbloom import saved_fields
 from tests.support.types.tdigest import KEYS, TEXT_KEY, WEIGHTS, Requests
 
 _COMPRESSING = {b"QUANTILE", b"CDF", b"RANK", b"REVRANK", b"BYRANK", b"BYREVRANK", b"TRIMMED_MEAN"}
@@ -30,10 +27,8 @@ def info_of(raw, key):
 
 def saved(raw, key):
     """Returns the module data, without the number of compressions."""
-    payload = parse_reply(raw("DUMP", key)).text
-    source = Source(payload, 1, len(payload))
-    name, fields = read_id(source), [*read_fields(source)]
-    return name, pack(f"<{len(fields) - 1}Q", *fields[:6], *fields[7:])
+    name, fields = saved_fields(parse_reply(raw("DUMP", key)).text)
+    return name, fields[:6], fields[7:]
 
 
 def sources_of(argv):

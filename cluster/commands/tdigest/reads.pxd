@@ -1,6 +1,7 @@
 cimport cython
 
 from starling.cluster.commands.arguments cimport float64
+from starling.cluster.commands.bloom.common cimport info_reply
 from starling.cluster.commands.tdigest.access cimport existing
 from starling.cluster.commands.tokens cimport int64
 from starling.cluster.server.context cimport Context
@@ -9,7 +10,7 @@ from starling.cluster.store.tdigest.sketch cimport Sketch
 
 cdef int _QUANTILE, _CDF, _RANK, _REVRANK, _BYRANK, _BYREVRANK
 cdef long long _INT64_MAX
-cdef list _UNFILLED
+cdef list _FORM
 
 
 @cython.locals(sketch=Sketch)
@@ -18,7 +19,7 @@ cpdef object minimum(Context ctx, bytes key)
 cpdef object maximum(Context ctx, bytes key)
 @cython.locals(sketch=Sketch, low=double, high=double)
 cpdef object mean(Context ctx, bytes key, object low_text, object high_text)
-@cython.locals(sketch=Sketch, reply=list)
+@cython.locals(sketch=Sketch)
 cpdef object info(Context ctx, bytes key)
 @cython.locals(sketch=Sketch, replies=list, at=Py_ssize_t, value=double)
 cdef list _each(Context ctx, bytes key, tuple texts, int kind)

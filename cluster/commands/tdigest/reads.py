@@ -5,6 +5,7 @@ from __future__ import annotations
 from math import inf, nan
 
 from starling.cluster.commands.arguments import float64
+from starling.cluster.commands.bloom.common import info_reply, titles
 from starling.cluster.commands.tdigest.access import existing
 from starling.cluster.commands.tokens import int64
 from starling.cluster.server.context import Context
@@ -12,15 +13,14 @@ from starling.cluster.spec.errors import CommandError
 from starling.cluster.store.tdigest.estimates import cdf, quantile, trimmed_mean
 from starling.cluster.store.tdigest.sketch import Sketch
 from starling.cluster.store.values.signals import handle_signals
-from starling.protocol.resp.types import MapReply, Reply, Status
+from starling.protocol.resp.types import Reply
 
 _QUANTILE, _CDF, _RANK, _REVRANK, _BYRANK, _BYREVRANK = range(6)
 _INT64_MAX = (1 << 63) - 1
-_TITLES = (
+_FORM = titles(
     b"Compression", b"Capacity", b"Merged nodes", b"Unmerged nodes", b"Merged weight", b"Unmerged weight",
     b"Observations", b"Total compressions", b"Memory usage",
 )  # fmt: skip
-_UNFILLED: list[Reply] = [each for title in _TITLES for each in (Status(title), 0)]
 
 
 def minimum(ctx: Context, key: bytes) -> Reply:
@@ -70,11 +70,10 @@ def mean(ctx: Context, key: bytes, low_text: bytes, high_text: bytes) -> Reply:
 
 def info(ctx: Context, key: bytes) -> Reply:
     """As in the payload, all nodes count as merged. The memory usage is that of RedisBloom."""
-    sketch, reply = existing(ctx, key), _UNFILLED[:]
-    reply[1], reply[3], reply[5] = sketch.compression, sketch.capacity(), sketch.count
-    reply[9] = reply[13] = _whole(sketch.weight)
-    reply[15], reply[17] = sketch.compressions, 16 * sketch.capacity() + 8
-    return MapReply(reply) if ctx.session.protocol == 3 else reply
+    sketch = existing(ctx, key)
+    capacity, weight = sketch.capacity(), _whole(sketch.weight)
+    sizes: list[Reply] = [sketch.compression, capacity, sketch.count, 0, weight, 0, weight]
+    return info_reply(ctx, _FORM, [*sizes, sketch.compressions, 16 * capacity + 8])
 
 
 def _each(ctx: Context, key: bytes, texts: tuple[bytes, ...], kind: int) -> list[Reply]:

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from starling.cluster.commands.allocations import allocation_refusal, check_allocation
 from starling.cluster.commands.arguments import float64
+from starling.cluster.commands.bloom.common import is_client, wrong_arity
 from starling.cluster.commands.new_values import put_new
 from starling.cluster.commands.tdigest.access import existing
 from starling.cluster.commands.tokens import int64, is_option
 from starling.cluster.server.context import Context
-from starling.cluster.session.session import Kind
 from starling.cluster.spec.errors import CommandError
 from starling.cluster.store.tdigest.sketch import COMPRESSION_MAX, EXACT_WEIGHT, Sketch
 from starling.cluster.store.tdigest.value_type import TDigest
@@ -23,7 +23,7 @@ _WRONG_KEYWORD = "ERR T-Digest: wrong keyword"
 
 def create(ctx: Context, key: bytes, *args: bytes) -> Reply:
     if len(args) not in (0, 2):
-        raise _wrong_arity(ctx)
+        raise wrong_arity(ctx)
     if ctx.db.typed_for_write(key, TDigest) is not None:
         raise CommandError("ERR T-Digest: key already exists")
     if args and not (is_option(args[0], b"compression") or is_option(args[1], b"compression")):
@@ -69,7 +69,7 @@ def _merge(ctx: Context, destination: bytes, numkeys: bytes, args: tuple[bytes, 
     if count < 1:
         raise CommandError("ERR T-Digest: numkeys needs to be a positive integer")
     if count > len(args):
-        raise _wrong_arity(ctx)
+        raise wrong_arity(ctx)
     old = ctx.db.typed_for_write(destination, TDigest)
     compression, overrides = _merge_options(ctx, args[count:])
     sources = [existing(ctx, key) for key in args[:count]]
@@ -108,7 +108,7 @@ def _merge_options(ctx: Context, args: tuple[bytes, ...]) -> tuple[int, bool]:
     if b"compression" in names:
         at = names.index(b"compression") + 1
         if at == len(args):
-            raise _wrong_arity(ctx)
+            raise wrong_arity(ctx)
         return _compression(args[at]), overrides
     if args and not overrides:
         raise CommandError(_WRONG_KEYWORD)
@@ -135,7 +135,7 @@ def _new_sketch(ctx: Context, compression: int) -> Sketch:
 def _prepare(ctx: Context, sketch: Sketch, nodes: int, weight: float) -> None:
     """Makes room for so many nodes with that total weight, so that adding them cannot fail halfway."""
     total = sketch.weight + weight
-    if total >= _CLIENT_WEIGHT_MAX and (total > _STREAM_WEIGHT_MAX or ctx.client.kind is not Kind.PRIMARY):
+    if total >= _CLIENT_WEIGHT_MAX and (total > _STREAM_WEIGHT_MAX or is_client(ctx)):
         raise CommandError("ERR T-Digest: overflow detected")
     room = sketch.room_for(nodes)
     if room > sketch.room:
@@ -146,7 +146,3 @@ def _prepare(ctx: Context, sketch: Sketch, nodes: int, weight: float) -> None:
 def _changed(ctx: Context, key: bytes, event: bytes) -> Reply:
     ctx.changed(key, event)
     return OK
-
-
-def _wrong_arity(ctx: Context) -> CommandError:
-    return CommandError(b"ERR wrong number of arguments for '%b' command" % ctx.argv[0].lower())

@@ -1,10 +1,6 @@
 """Random requests for t-digests, and payloads with chosen content."""
 
-from random import Random
-
-from starling.protocol.rdb import codes
-from starling.protocol.rdb.module_data import module_id, write_fields
-from starling.protocol.rdb.writer import Writer
+from tests.support.redisbloom import FamilyRequests, module_payload
 
 KEYS = (b"{d}1", b"{d}2", b"{d}3", b"{d}4")
 TEXT_KEY = b"{d}text"
@@ -24,21 +20,14 @@ def fields_of(compression, nodes):
 
 
 def payload(fields):
-    writer = Writer(True, 10)
-    writer.byte(codes.MODULE_2)
-    writer.length(module_id(b"TDIS-TYPE", 0))
-    for _ in write_fields(writer, fields):
-        pass
-    return writer.payload(10)
+    return module_payload(b"TDIS-TYPE", 0, fields)
 
 
-class Requests(Random):
+class Requests(FamilyRequests):
+    weights = {f"TDIGEST.{name}": weight for name, weight in WEIGHTS.items()}
     repeats = 0.3
     """The share of the observations that are small integers, and so have equals."""
     _last_value = b"0"
-
-    def one_of(self, values):
-        return self.choice(values.split()).strip("'").encode()
 
     def or_bad(self, texts):
         if self.random() < 0.06:
@@ -66,13 +55,9 @@ class Requests(Random):
     def request(self):
         if self.random() < 0.02:
             return [b"DEL", self.choice(KEYS)]
-        (name,) = self.choices([*WEIGHTS], [*WEIGHTS.values()])
-        argv = [b"TDIGEST." + name.encode(), self.key(), *self._arguments(name)]
-        if self.random() < 0.04:
-            return argv[: self.randrange(1, len(argv))] if self.random() < 0.6 else [*argv, b"more"]
-        return argv
+        return self.command(self.key())
 
-    def _arguments(self, name):
+    def arguments(self, name):
         match name:
             case "CREATE":
                 return self.compression() if self.random() < 0.8 else []
