@@ -61,8 +61,8 @@ cdef int _move_values(bytearray part, Py_ssize_t position, Py_ssize_t distance) 
 @cython.locals(last=Py_ssize_t, span=Index)
 cdef int _narrow(bytearray part) except -1
 @cython.locals(
-    old=bytearray, source=Bytes, data=Bytes, count=Py_ssize_t, old_first=Index, position=Py_ssize_t,
-    at=Py_ssize_t,
+    old=bytes, source=Bytes, data=Bytes, count=Py_ssize_t, old_first=Index, position=Py_ssize_t,
+    at=Py_ssize_t, offset=Py_ssize_t,
 )
 cdef int _reindex(bytearray part, Index first, Py_ssize_t width) except -1
 

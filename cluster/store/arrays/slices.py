@@ -37,7 +37,7 @@ _INTEGER_LIMIT = 1 << 61
 """As in Redis, a larger number is stored as text."""
 
 
-def _read(data: bytearray, at: int, size: int) -> int:
+def _read(data: bytes | bytearray, at: int, size: int) -> int:
     """Takes the eight bytes that end with the number, which a C compiler turns into one load."""
     end = at + size
     value = data[end - 1]
@@ -59,7 +59,7 @@ def _width_of(value: int) -> int:
     return size
 
 
-def _offset(data: bytearray, position: int) -> int:
+def _offset(data: bytes | bytearray, position: int) -> int:
     at = _TABLE + position * (2 + data[_WIDTH])
     return data[at] | data[at + 1] << 8
 
@@ -71,7 +71,7 @@ def _start(data: bytearray, size: int, position: int) -> int:
     return _TABLE + data[_COUNT] * (2 + data[_WIDTH]) + (_offset(data, position) & ~_INTEGER)
 
 
-def _distance(data: bytearray, position: int) -> int:
+def _distance(data: bytes | bytearray, position: int) -> int:
     width = data[_WIDTH]
     return _read(data, _TABLE + position * (2 + width) + 2, width) if width else position
 
@@ -263,7 +263,8 @@ def _narrow(part: bytearray) -> None:
 
 def _reindex(part: bytearray, first: int, width: int) -> None:
     """Rewrites the table for another first index and width."""
-    old = part.copy()
+    data = part
+    old = span_text(part, 0, _start(data, len(part), 0))
     source = old
     count, old_first = source[_COUNT], _read(source, 0, 8)
     shift(part, _TABLE + count * (2 + source[_WIDTH]), count * (width - source[_WIDTH]))
@@ -272,7 +273,8 @@ def _reindex(part: bytearray, first: int, width: int) -> None:
     data[_WIDTH] = width
     for position in range(count):
         at = _TABLE + position * (2 + width)
-        _write(data, at, 2, _offset(source, position))
+        offset = _offset(source, position)
+        data[at], data[at + 1] = offset & 255, offset >> 8
         _write(data, at + 2, width, old_first + _distance(source, position) - first)
 
 
