@@ -394,7 +394,7 @@ class ReplicaLinks:
         if not self._sync_sender.is_identified(replica, has_field_expiry=True):
             return False
         has_types = versions.has_types_of(replica.rdb_version, needed)
-        if replica.rdb_version is None or (replica.has_field_expiry and has_types):
+        if has_types and (replica.rdb_version is None or replica.has_field_expiry):
             return True
         if replica.name not in self._needs_full_sync:
             self._needs_full_sync.append(replica.name)
