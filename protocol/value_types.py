@@ -64,7 +64,7 @@ class OwnFormat(NamedTuple):
     A value with the header and some of the elements is a *piece*. The tools carry a large value in pieces.
     """
 
-    begin: Callable[[Source], tuple[Any, int]]
+    begin: Callable[[Source], tuple[DeclaredValue, int]]
     """Reads the header. Returns a value without elements, and their number. Raises CorruptPayload."""
     add: Callable[[Any, Source, int], int]
     """Adds as many of so many elements as have arrived, and returns the number of the others."""

@@ -89,7 +89,6 @@ def read_record(source: Source, kind: int, templates: Templates | None = None) -
     if kind in codes.TEMPLATE_HASHES and versions.has_templates(source.version):
         return read_template_hash(source, kind, templates or {})
     if own := own_format(kind, source.version):
-        value: DeclaredValue
         value, count = own.begin(source)
         if own.add(value, source, count):
             raise UnexpectedEnd

@@ -9,7 +9,6 @@ from starling.protocol.value_types import DeclaredValue, OwnFormat
 
 def read_own(source: Source, own: OwnFormat, *, keeps: bool = True) -> Reading[DeclaredValue]:
     """Without `keeps`, the elements are dropped as they are read."""
-    value: DeclaredValue
     value, left = yield from arrived(source, own.begin)
     while left := own.add(value if keeps else value.copy(), source, left):
         yield

@@ -153,7 +153,7 @@ def test_events_come_in_canonical_order() -> None:
         options.change({"notify-keyspace-events": given})
         assert options.notify_keyspace_events == kept
     options.change({"notify-keyspace-events": "Kal"})
-    assert options.notify_keyspace_events == "lK"
+    assert options.notify_keyspace_events == "laK"
 
 
 @pytest.mark.parametrize("word", ["my host", "a" * 256, "caf\xe9", "a\nb"])

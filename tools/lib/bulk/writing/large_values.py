@@ -311,7 +311,8 @@ def _appends(name: bytes, piece: Record, position: int) -> Iterator[list[Request
             for node in piece.nodes:
                 yield [(b"XADD", name, format_id(id_), *items) for id_, items in node.entries()]
         case DeclaredValue() if commands := piece.value_type().commands:
-            yield from ([tuple(request)] for request in commands(piece, name))
+            for request in commands(piece, name):
+                yield [tuple(request)]
 
 
 def _lookups(name: bytes, piece: Record, position: int) -> Iterator[tuple[Request, object]]:

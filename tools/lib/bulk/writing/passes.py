@@ -185,8 +185,9 @@ class Passes:
         room = min(_BATCH_BYTES, self._target.reply_limit.size_bytes // 4)
         for slot, key in self._selection.selected_keys():
             if type(key) is not KeyRecord:
-                is_alive = isinstance(key, LargeKey) and not (key.expire_ms and key.expire_ms <= now_ms)
-                if is_alive and not self._target.missing_type(key.declared_value()):
+                if not isinstance(key, LargeKey) or (key.expire_ms and key.expire_ms <= now_ms):
+                    continue
+                if not self._target.missing_type(key.declared_value()):
                     yield LargeValue(key.database, key.key, key.expire_ms, key.pieces, self._usage(key))
                 continue
             if key.expire_ms and key.expire_ms <= now_ms:

@@ -126,7 +126,7 @@ class Survey:
             elif isinstance(key, UnsupportedKey):
                 self.unsupported.add(key.database, name, key.type_name)
                 continue
-            elif missing := self._target.missing_type(key.declared_value()):
+            elif isinstance(key, LargeKey) and (missing := self._target.missing_type(key.declared_value())):
                 self.unsupported.add(key.database, name, f"{missing}, which the target lacks")
                 continue
             if key.expire_ms and key.expire_ms <= now_ms:
