@@ -1,4 +1,4 @@
-"""The layout of a slice, which is a bytearray with up to 128 neighboring elements of an array.
+"""The layout of a slice, which is a bytearray with up to 64 neighboring elements of an array.
 
     header  the first index (8 bytes), the number of elements (1), and the width of a distance (1)
     table   for each element: its offset in the values (2), and its distance from the first index
@@ -25,7 +25,7 @@ from starling.cluster.store.arrays.spans import (
 from starling.cluster.store.values.signals import handle_signals
 from starling.protocol.resp.builder import ReplyBuilder
 
-CAPACITY = 128
+CAPACITY = 64
 _CAPACITY = CAPACITY
 _BYTES_MAX = 4096
 _COUNT, _WIDTH, _TABLE = 8, 9, 10
