@@ -101,7 +101,8 @@ def _restrict(found: Found, slots: bytes, leaving: dict[int, list[bytes]], budge
 def _pack(found: Found, budget: Budget) -> Steps[list[bytes]]:
     chunks = []
     while found:
-        part, size_bytes = {}, 0
+        part: Found = {}
+        size_bytes = 0
         while found and len(part) < _SERIES_PER_CHUNK and size_bytes < _CHUNK_BYTES:
             key, series = found.popitem()
             part[key] = series

@@ -35,8 +35,8 @@ class Labelled(Dataset):
                 yield (b"MSET", *[b"{%d}%d" % (number, at // 2) for at in range(2 * self.others)])
 
 
-_MANY = {"100k": Labelled("timeseries", 100_000, 1, standalone=True, others=10)}
-_LONG = {"10k": Labelled("timeseries", 10_000, 100, standalone=True)}
+_MANY: dict[str, Dataset] = {"100k": Labelled("timeseries", 100_000, 1, standalone=True, others=10)}
+_LONG: dict[str, Dataset] = {"10k": Labelled("timeseries", 10_000, 100, standalone=True)}
 _AVERAGES = "- + AGGREGATION avg 10000"
 
 CASES = [
