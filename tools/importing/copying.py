@@ -13,6 +13,7 @@ from rich.filesize import decimal
 
 from starling.protocol.rdb.errors import UnsupportedKey, quote_key
 from starling.protocol.search_definitions import REDIS_MODULE_TYPE
+from starling.tools.importing.chunked_filters import ChunkedFilters
 from starling.tools.importing.counters import Counters
 from starling.tools.importing.indexes import IndexCopy
 from starling.tools.importing.options import ImportOptions
@@ -66,6 +67,7 @@ class Copy:
         self.skipped = SkippedKeys(source.spread)
         self._target, self._database, self._spread = target, options.database, source.spread
         self._counters: dict[frozenset[int], Counters] = {}
+        self._filters = ChunkedFilters()
         self._began_s = time.monotonic()
         self._last_database = 0
         """The highest one that the target is known to have."""
@@ -223,6 +225,7 @@ class Copy:
             while feed.offset < end.offset:
                 with self._blame():
                     writes = [*counters.mended(feed.take(end))]
+                self._filters.note(each for each in writes if self._database in (None, each[0]))
                 router.apply(self.skipped.filtered(writes, slots) if self.indexes.skips else writes)
             if (feed.replication_id, feed.offset) != end:
                 raise SourceUnavailableError(f"{show(feed.address)} has restarted or failed over")
@@ -230,6 +233,7 @@ class Copy:
             with self._blame():
                 counters.read()
             if is_last:
+                self._filters.require_whole()
                 router.apply(counters.due(math.inf))
 
     def catch_up(self, drain: Callable[[], object]) -> None:

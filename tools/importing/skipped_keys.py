@@ -114,7 +114,5 @@ class SkippedKeys:
 def _is_foreign(payload: bytes) -> bool:
     with suppress(CorruptPayload):  # The target names the fault.
         source = open_payload(payload, checksum=False, relaxed=True)
-        if (kind := source.byte()) == codes.MODULE_2:
-            return declared_type(read_id(source)[0]) is None
-        return foreign.is_foreign(kind, source.version)
+        return source.byte() == codes.MODULE_2 and declared_type(read_id(source)[0]) is None
     return False

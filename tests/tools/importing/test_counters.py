@@ -23,8 +23,12 @@ def test_increments_get_the_times_that_they_have_on_the_source(launch):
         for _, argv in counters.mended((0, each.encode().split()) for each in requests):
             target.raw(*argv)
 
-    run("TS.CREATE sums", "TS.INCRBY hits 1 LABELS a b", "TS.CREATERULE hits sums AGGREGATION sum 1")
-    run(*["TS.INCRBY hits 2 TIMESTAMP *", "TS.DECRBY hits 1"] * 20, "TS.INCRBY old 1", "RENAME old new")
+    run("TS.CREATE sums", "TS.CREATE hits", "TS.CREATERULE hits sums AGGREGATION sum 1")
+    run(
+        *["TS.INCRBY hits 2 TIMESTAMP *", "TS.DECRBY hits 1"] * 20,
+        "TS.INCRBY old 1 LABELS a b",
+        "RENAME old new",
+    )
     assert target.call("TS.RANGE", "hits", "-", "+") == []
     counters.read()
     feed.offset = int(source.info("replication", "master_repl_offset")) + 1

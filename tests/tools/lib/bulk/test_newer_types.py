@@ -134,3 +134,15 @@ def test_a_rule_across_slots_stops_an_import_into_shards_but_no_restore(launch, 
         assert "one hash tag" in starling("import", source.address, address, "--yes", code=1)
         assert "one hash tag" in starling("restore", address, tmp_path / "backup", "--yes")
         assert answers(*cluster.primaries()).keys() == {b"raw", b"mean"}
+
+
+def test_a_filter_whose_chunks_were_not_replicated_stops_an_import(launch, tmp_path, starling, before):  # noqa: F811
+    node = launch(STARLING, config="")
+    source = Side([node])
+    source.run("CF.ADD old a")
+    header = source.run("CF.SCANDUMP old 0")
+    with Cluster(tmp_path / "target", replicas=0) as cluster:
+        before("CLUSTER IMPORTAPPLY", lambda: source.ask(node, ("CF.LOADCHUNK", "new", *header)))
+        output = starling("import", source.address, Side(cluster.nodes).address, "--yes", code=3)
+    assert "has not replicated its content" in " ".join(output.split())
+    assert source.accepts_writes()
