@@ -130,7 +130,7 @@ def compact_sample(ctx: Context, series: Series, time: int, value: float, is_new
         elif is_new and start == rule.start:
             rule.aggregate.add(row, 0, 1)
         elif is_new and rule.start < 0:
-            _open_first(ctx, series, rule, start, row)
+            _open_first(ctx, series, rule, time, row, commands)
         else:
             _recompute(ctx, series, rule, time, time, commands)
         if ctx.server.tracking.is_used:  # A client may have cached a reply to LATEST.
@@ -138,13 +138,16 @@ def compact_sample(ctx: Context, series: Series, time: int, value: float, is_new
     return commands
 
 
-def _open_first(ctx: Context, series: Series, rule: Rule, start: int, row: bytearray) -> None:
-    """A new rule leaves out earlier samples. A bucket that TS.DEL has made the newest again keeps them."""
-    rule.start = start
-    if _is_written(ctx, series, rule, start):
-        rule.aggregate = rule.computed(series.reader(), start)
+def _open_first(
+    ctx: Context, series: Series, rule: Rule, time: int, row: bytearray, commands: list[list[bytes]]
+) -> None:
+    """A new rule leaves out earlier samples. After TS.DEL has emptied the open bucket, they still count."""
+    rule.start, reader = rule.start_of(time), series.reader()
+    continues = rule.weighs and reader.before(time, skips_nan=True)
+    if _is_written(ctx, series, rule, rule.start_of(reader.time) if continues else rule.start):
+        _recompute(ctx, series, rule, time, time, commands)
     else:
-        rule.aggregate.open(start)
+        rule.aggregate.open(rule.start)
         rule.aggregate.add(row, 0, 1)
 
 

@@ -7,6 +7,7 @@ from libc.string cimport memcpy, memmove, memset, strlen
 
 from starling.cluster.store.timeseries.words cimport as_doubles, as_integers, Doubles
 from starling.protocol.doubles cimport DOUBLE_BYTES_MAX, write_double
+from starling.protocol.resp.primitives cimport write_header
 
 from starling.cluster.store.values.signals import handle_signals
 from starling.protocol.doubles import format_shortest
@@ -46,31 +47,42 @@ cdef inline Py_ssize_t size_of(object rows) except -1:
 
 
 cdef int add_row(ReplyBuilder out, object rows, Py_ssize_t first, Py_ssize_t width) except -1:
+    cdef char[DOUBLE_BYTES_MAX] text
     cdef Doubles values = as_doubles(rows)
-    cdef Py_ssize_t at
-    out.array(width + 1)
-    out.integer(as_integers(rows)[first])
-    for at in range(first + 1, first + width + 1):
+    cdef long long time = as_integers(rows)[first]
+    cdef Py_ssize_t column
+    cdef char* at
+    if not out._encodes:
+        row = [time]
+        for column in range(first + 1, first + width + 1):
+            row.append(values[column] if out.is_resp3 else Status(text[: write_value(text, values[column])]))
+        return out.value(row)
+    reserve(out, (width + 2) * (DOUBLE_BYTES_MAX + 3))
+    at = write_header(out._at, c"*", width + 1)
+    if 0 <= time < <long long>1 << 53:  # This writes the digits in place.
+        at = end_line(at, c":", write_double(at + 1, time))
+    else:
+        at = write_header(at, c":", time)
+    for column in range(first + 1, first + width + 1):
         if out.is_resp3:
-            out.score(values[at])
+            at = end_line(at, c",", write_double(at + 1, values[column]))
         else:
-            add_status(out, values[at])
+            at = end_line(at, c"+", write_value(at + 1, values[column]))
+    out._at = at
     return 0
 
 
-cdef int add_status(ReplyBuilder out, double value) except -1:
-    cdef char[DOUBLE_BYTES_MAX] text
-    cdef Py_ssize_t size, start = out._at - out._start
-    if not out._encodes:
-        return out.value(Status(text[: write_value(text, value)]))
-    if out._end - out._at < DOUBLE_BYTES_MAX + 3:
-        # The builder has no method for simple strings, so a bulk string makes the space.
-        memset(text, 0, DOUBLE_BYTES_MAX)
-        out.bulk_at(text, DOUBLE_BYTES_MAX)
-        out._at = out._start + start
-    size = write_value(out._at + 1, value)
-    out._at[0], out._at[size + 1], out._at[size + 2] = c"+", c"\r", c"\n"
-    out._at += size + 3
+cdef inline char* end_line(char* at, char mark, Py_ssize_t size) noexcept:
+    at[0], at[size + 1], at[size + 2] = mark, c"\r", c"\n"
+    return at + size + 3
+
+
+cdef inline int reserve(ReplyBuilder out, Py_ssize_t size) except -1:
+    """The builder grows only by what it adds, so this adds a string and takes it back."""
+    cdef Py_ssize_t used = out._at - out._start
+    if out._end - out._at < size:
+        out.bulk(bytes(size))
+        out._at = out._start + used
     return 0
 
 
@@ -81,6 +93,9 @@ cdef Py_ssize_t write_value(char* out, double value) except -1:
         size = write_double(out, value)
         if size < 4 or out[size - 3] != c"e" and out[size - 4] != c"e":
             return size
+    if 0.001 <= fabs(value) < 1:
+        out[0] = c"-"
+        return (value < 0) + write_fraction(out + (value < 0), fabs(value))
     if not isfinite(value):
         name = <const char*>"NaN" if value != value else <const char*>"-Infinity" + (value > 0)
         size = strlen(name)
@@ -88,6 +103,19 @@ cdef Py_ssize_t write_value(char* out, double value) except -1:
         return size
     out[0] = c"-"
     return (value < 0) + write_magnitude(out + (value < 0), fabs(value))
+
+
+cdef Py_ssize_t write_fraction(char* out, double value) except -1:
+    """A shortcut for the values that Redis writes as 0.25 or 0.0025."""
+    cdef char[2 * DOUBLE_BYTES_MAX] text
+    cdef Py_ssize_t first = 2, size = write_double(text, value)
+    while text[first] == c"0":
+        first += 1
+    out[0], out[1], size = text[first], c".", size - first
+    memcpy(out + 2, text + first + 1, 20)
+    size += size > 1
+    out[size], out[size + 1], out[size + 2] = c"E", c"-", c"0" + first - 1
+    return size + 3
 
 
 cdef Py_ssize_t write_magnitude(char* out, double value) except -1:

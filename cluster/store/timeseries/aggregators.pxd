@@ -16,8 +16,9 @@ cpdef long long bucket_end(long long start, long long duration) noexcept
 cdef class Aggregate:
     cdef public int code
     cdef public bint has_overflowed
+    # GCC updates neighbors as one vector. That speeds up the variance, but must not pair `value` with `total`.
+    cdef public double total, squares, shifted_total, shifted_squares, low, high, value
     cdef public long long count, began, time
-    cdef public double value, total, squares, shifted_total, shifted_squares, low, high
 
     cpdef void open(self, long long start) noexcept
     @cython.locals(values=Doubles, code=int)

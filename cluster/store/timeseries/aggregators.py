@@ -6,7 +6,7 @@ Values are added in order and one by one, so that sums have the same digits as i
 
 from __future__ import annotations
 
-from math import inf, nan, sqrt
+from math import inf, nan
 
 from starling.cluster.store.timeseries import words
 
@@ -119,15 +119,18 @@ class Aggregate:
         self.shifted_total, self.shifted_squares = shifted_total, shifted_squares
 
     def _add_areas(self, times: words.Integers, values: words.Doubles, first: int, end: int) -> None:
+        while first < end and values[first] != values[first]:
+            first += 2
+        if first < end and not self.count:
+            if self.time < 0:
+                self.began, self.value = times[first - 1], values[first]
+            else:
+                self.value = self._line(self.began, times[first - 1], values[first])
+            self.time = self.began
         total, count, time, previous = self.total, self.count, self.time, self.value
         for at in range(first, end, 2):
             value = values[at]
             if value == value:
-                if not count:
-                    if time < 0:
-                        self.began = times[at - 1]
-                    previous = value if time < 0 else self._line(self.began, times[at - 1], value)
-                    time = self.began
                 total += (previous + value) * (times[at - 1] - time) / 2
                 count, time, previous = count + 1, times[at - 1], value
         self.total, self.count, self.time, self.value = total, count, time, previous
@@ -181,7 +184,7 @@ class Aggregate:
         total, squares = (self.shifted_total, self.shifted_squares) if shifts else (self.total, self.squares)
         deviations = _deviations(total, squares, self.count) if squares < _INFINITY else squares
         variance = max(deviations, 0.0) / (self.count - (self.code in (_STD_S, _VAR_S)))
-        return sqrt(variance) if self.code in (_STD_P, _STD_S) else variance
+        return words.square_root(variance) if self.code in (_STD_P, _STD_S) else variance
 
 
 def _deviations(total: float, squares: float, count: int) -> float:

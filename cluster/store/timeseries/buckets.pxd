@@ -26,8 +26,14 @@ cdef class _Scan:
 
     @cython.locals(reader=Reader, query=Query, start=cython.longlong, each=Aggregate)
     cpdef bytearray run(self, long long count)
-    @cython.locals(times=Integers, first=Py_ssize_t, size=Py_ssize_t, end=Py_ssize_t, last=cython.longlong, each=Aggregate)
+    @cython.locals(times=Integers, first=Py_ssize_t, size=Py_ssize_t, end=Py_ssize_t, each=Aggregate)
     cdef _add(self, bytearray rows)
+    @cython.locals(
+        times=Integers, values=Doubles, size=Py_ssize_t, aggregate=Aggregate, duration=cython.longlong,
+        offset=cython.longlong, labels=Integers, results=Doubles, end=Py_ssize_t, value=double,
+    )
+    cdef Py_ssize_t _add_adjacent(self, bytearray rows, Py_ssize_t first) except -1
+    cdef _reserve(self, Py_ssize_t count)
     cdef _advance(self, long long time, double value)
     @cython.locals(query=Query, is_next=bint, start=cython.longlong, each=Aggregate)
     cdef _open(self, long long time)
@@ -37,5 +43,7 @@ cdef class _Scan:
     cdef _write(self, long long end)
 
 
+@cython.locals(end=Py_ssize_t)
+cdef Py_ssize_t _end_of_bucket(Integers times, Py_ssize_t first, Py_ssize_t size, long long last) noexcept
 @cython.locals(found=bytearray, aggregate=Aggregate, first=Py_ssize_t, size=Py_ssize_t, time=cython.longlong, end=Py_ssize_t)
 cpdef bytearray reduce_rows(bytearray rows, int code)

@@ -74,14 +74,37 @@ class _Scan:
         while first < size and self._left:
             if times[2 * first] > self._last:
                 self._advance(times[2 * first], value_at(rows, first))
-            end, last = first + 1, self._last
-            while end + 16 < size and times[2 * end + 32] <= last:
-                end += 16
-            while end < size and times[2 * end] <= last:
-                end += 1
+            if self._query.width == 1:
+                first = self._add_adjacent(rows, first)
+            end = _end_of_bucket(times, first, size, self._last)
             for each in self._aggregates:
                 each.add(rows, first, end)
             first = end
+
+    def _add_adjacent(self, rows: bytearray, first: int) -> int:
+        """A shortcut for buckets that end with a value in the next one. Returns where it stops."""
+        times, values, size = words.as_integers(rows), words.as_doubles(rows), len(rows) >> 4
+        aggregate, duration, offset = self._aggregates[0], self._query.duration, self._query.label_offset
+        self._reserve(2 * (size - first))
+        labels, results = words.as_integers(self._rows), words.as_doubles(self._rows)
+        while self._left > 1 and self._last < words.TIME_MAX - duration:
+            end = _end_of_bucket(times, first, size, self._last)
+            if end == size or times[2 * end] - self._last > duration:
+                break
+            value = values[2 * end + 1]
+            if value != value or values[2 * first + 1] != values[2 * first + 1]:
+                break
+            aggregate.add(rows, first, end)
+            labels[self._size] = self._first + offset
+            results[self._size + 1] = aggregate.result(self._last + 1, times[2 * end], value)
+            self._size, self._left, first = self._size + 2, self._left - 1, end
+            self._first, self._last = self._last + 1, self._last + duration
+            aggregate.open(self._first)
+        return first
+
+    def _reserve(self, count: int) -> None:
+        if 8 * (self._size + count) > len(self._rows):
+            words.resize(self._rows, 8 * (self._size + self._size // 2 + count))
 
     def _advance(self, time: int, value: float) -> None:
         """Closes the buckets before a sample, and opens its own."""
@@ -116,8 +139,7 @@ class _Scan:
                 has_next = self._reader.after(min(self._last, query.end), skips_nan=True)
                 next_time, next_value = self._reader.time if has_next else words.TIME_MAX, self._reader.value
             self._next_time, self._next_value = next_time, next_value
-        if 8 * (self._size + query.width + 1) > len(self._rows):
-            self._rows += words.unfilled(4 * self._size + 256)
+        self._reserve(query.width + 1)
         self._write(self._last + 1 if self._last < query.end else query.end)
 
     def _write(self, end: int) -> None:
@@ -129,6 +151,17 @@ class _Scan:
             values[self._size] = each.result(end, self._next_time, self._next_value)
         self._size += 1
         self._left -= 1
+
+
+def _end_of_bucket(times: words.Integers, first: int, size: int, last: int) -> int:
+    end = first + 1
+    while end + 32 < size and times[2 * end + 64] <= last:
+        end += 32
+    while end + 4 < size and times[2 * end + 8] <= last:
+        end += 4
+    while end < size and times[2 * end] <= last:
+        end += 1
+    return end
 
 
 def reduce_rows(rows: bytearray, code: int) -> bytearray:

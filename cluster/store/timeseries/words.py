@@ -8,6 +8,7 @@ Call these functions as `words.name()`, because a compiled module cannot import 
 
 from __future__ import annotations
 
+from math import sqrt
 from struct import Struct
 from typing import TypeAlias
 
@@ -66,9 +67,17 @@ def to_signed(word: int, width: int) -> int:
     return word - (word >> width - 1 << width)
 
 
+def square_root(value: float) -> float:
+    return sqrt(value)
+
+
 def unfilled(size: int) -> bytearray:
     """Returns a buffer with any content."""
     return bytearray(size)
+
+
+def resize(data: bytearray, size: int) -> None:
+    data.resize(size)
 
 
 def append_row(rows: bytearray, time: int, value: float) -> None:

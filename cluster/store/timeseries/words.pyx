@@ -7,6 +7,10 @@ cpdef bytearray unfilled(Py_ssize_t size):
     return PyByteArray_FromStringAndSize(NULL, size)
 
 
+cpdef int resize(bytearray data, Py_ssize_t size) except -1:
+    return PyByteArray_Resize(data, size)
+
+
 cpdef int append_row(bytearray rows, long long time, double value) except -1:
     cdef Py_ssize_t end = len(rows) >> 3
     PyByteArray_Resize(rows, 8 * end + 16)
