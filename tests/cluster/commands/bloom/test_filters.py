@@ -64,7 +64,7 @@ def test_the_category_has_all_commands(local):
     assert len(names) == 11 and sorted(local.call("ACL", "CAT", "bloom")) == sorted(names)
 
 
-@pytest.mark.parametrize("page", ["bloom.md", "sketches.md"])
+@pytest.mark.parametrize("page", ["bloom.md", "sketches.md", "time-series.md"])
 def test_the_examples_of_the_guide(page):
     local, text = Local(), (Path(__file__).parents[4] / "docs" / page).read_text()
     examples = re.findall(r"^> (.*)\n((?:[^>`].*\n)+)", text, re.M)
