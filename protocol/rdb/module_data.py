@@ -81,7 +81,7 @@ def load_large_fields(loading: Loading[_T], source: Source) -> Reading[_T]:
     """Like load_fields(), while the data arrives."""
     count = next(loading)
     while True:
-        fields = []
+        fields: list[Field] = []
         while len(fields) < count and (opcode := (yield from arrived(source, Source.length))) != _END:
             fields.append((yield from _large_field(source, opcode)))
         if len(fields) < count:

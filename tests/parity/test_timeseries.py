@@ -19,6 +19,7 @@ from tests.support.types.timeseries import (
 )
 
 _SIZES = re.compile(rb"(totalSamples|memoryUsage|chunkCount)\r\n:\d+")
+_DEFAULT_POLICY = re.compile(rb"(?<=duplicatePolicy\r\n)(_|\$-1)")
 _NUMBER = re.compile(rb"\n([+,])(-?\d[\d.eE+-]*)(?=\r)")
 _INEXACT = (b"twa", b"std.", b"var.", b"TS.REVRANGE")
 
@@ -84,6 +85,7 @@ class Scenes(Requests):
 def _comparable(argv, reply):
     """Sizes depend on the encoding. Variances, areas and reversed sums may differ in their last digits."""
     is_inexact = any(each.startswith(_INEXACT) or each in DESTINATIONS for each in argv)
+    reply = _DEFAULT_POLICY.sub(b"+block", reply)
     digits = 5 if is_inexact else 17
     return _NUMBER.sub(
         lambda found: b"\n%b%.*g" % (found[1], digits, float(found[2])), _SIZES.sub(b"", reply)

@@ -22,7 +22,7 @@ _TITLES = _statuses(
 )
 _CHUNK_TITLES = _statuses(b"startTimestamp endTimestamp samples size bytesPerSample")
 _ENCODINGS = _statuses(b"uncompressed compressed")
-_POLICIES = [None, *map(Status, POLICIES[1:])]
+_POLICIES = [Status(name or b"block") for name in POLICIES]
 _AGGREGATORS = [Status(name.upper()) for name in NAMES]
 
 

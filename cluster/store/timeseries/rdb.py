@@ -30,7 +30,9 @@ def save(series: Series) -> Iterator[SavedField]:
     oldest = series.oldest()
     yield from (series.name, *options(series)[:3], max(series.last_time, 0), series.last_value)
     yield from (series.count_from(oldest), series.policy)
-    yield from (0,) if series.source is None else (1, series.source)
+    yield int(series.source is not None)
+    if series.source is not None:
+        yield series.source
     yield from (series.ignored_ms, series.ignored_change, len(series.labels) // 2, *series.labels)
     yield len(series.rules)
     for rule in series.rules:

@@ -44,6 +44,7 @@ def content(*servers):
             for key in client.call("SCAN", 0, "COUNT", 100_000, "TYPE", "TSDB-TYPE")[1]:
                 rows = client.call("TS.RANGE", key, "-", "+", "LATEST")
                 info = client.call("TS.INFO", key)
+                info[17] = info[17] or b"block"  # Redis 8 names the default policy.
                 found[key] = info[4:10], info[12:], [(time, round(float(value), 6)) for time, value in rows]
     return found
 

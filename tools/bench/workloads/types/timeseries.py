@@ -60,9 +60,9 @@ class Series(Dataset):
             )
 
 
-_SMALL = {"50": Series("timeseries", 2000, 50)}
+_SMALL: dict[str, Dataset] = {"50": Series("timeseries", 2000, 50)}
 _SIZES = _SMALL | {"20k": Series("timeseries", 10, 20_000)}
-_MILLION = {
+_MILLION: dict[str, Dataset] = {
     "regular:1m": Series("timeseries", 1, 1_000_000, is_noisy=False),
     "noisy:1m": Series("timeseries", 1, 1_000_000),
 }
@@ -91,7 +91,7 @@ CASES = [
         Case("ts.incrby", "TS.INCRBY $key $n TIMESTAMP $next_id", alters=True),
         Case("ts.decrby", "TS.DECRBY $key $n TIMESTAMP $next_id", alters=True),
     ),
-    *on({"50": replace(_SMALL["50"], keys=20, has_rule=True)}, Case("ts.add:compacted", _ADD, alters=True)),
+    *on({"50": Series("timeseries", 20, 50, has_rule=True)}, Case("ts.add:compacted", _ADD, alters=True)),
     *on(
         _SMALL,
         Case("ts.create", "TS.CREATE $tmp RETENTION 60000 LABELS sensor $tmp unit celsius", "DEL $tmp"),
@@ -102,7 +102,7 @@ CASES = [
     *on(_MILLION, *_AGGREGATIONS),
 ]
 _SHAPES = {
-    f"ts.memory:{kind}:{name}": replace(data, is_noisy=kind == "noisy")
+    f"ts.memory:{kind}:{name}": Series(data.kind, data.keys, data.size, is_noisy=kind == "noisy")
     for kind in ("regular", "noisy")
     for name, data in _SIZES.items()
 }
