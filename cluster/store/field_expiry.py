@@ -12,7 +12,6 @@ from typing import Final
 
 from starling.cluster.store.values.expiring_hash import ExpiringHash
 from starling.cluster.store.values.field_table import FieldTable
-from starling.protocol.value_types import ValueIndex
 
 SLACK: Final = 1024
 """The index is not swept for stale items until it is larger than this."""
@@ -40,13 +39,11 @@ class FieldExpiry:
     reference cycle, and a discarded database would not be freed until the cyclic garbage collector ran.
     """
 
-    __slots__ = ("_keys", "_swept", "indexes")
+    __slots__ = ("_keys", "_swept")
 
     def __init__(self) -> None:
         self._keys = FieldTable()
         self._swept = 0
-        self.indexes: dict[type, ValueIndex] = {}
-        """The database's indexes of declared types, which SlotTables maintains."""
 
     def __len__(self) -> int:
         return self._keys.count

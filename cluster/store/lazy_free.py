@@ -119,7 +119,7 @@ def free_database(database: Keyspace, on_freed: Callable[[int], None] = _uncount
     """Frees a detached database in batches, passing each one's key count to `on_freed` and yielding."""
     if database.expiry.local is not None:
         yield from _free_slot(database.expiry.local, len(database.expiry.local), _uncounted)
-    for index in database.field_expiry.indexes.values():
+    for index in database.indexes.values():
         yield from index.free(STEP_ELEMENTS)
     remaining = database.stored_count()
     for number in compress(range(SLOTS), database._filled):  # Listing them first would take a millisecond.

@@ -22,12 +22,14 @@ cdef class SlotTables:
     cdef public object field_expiry, lazy_free, ledger
     cdef public RandomKeys _random, _random_expiring
     cdef public set hidden_slots
+    cdef public dict indexes
     cdef dict _postponed_hashes
 
     @cython.locals(slot=Slot)
     cpdef KeyEntry stored(self, bytes key)
     @cython.locals(slot=Slot)
     cdef _add(self, int number, bytes key, object value, long long expire_ms)
+    cdef _replaced(self, bytes key, object old, object value)
     cpdef bint discard(self, bytes key) except -1
     @cython.locals(slot=Slot, entry=KeyEntry, number=int)
     cpdef KeyEntry delete_stored(self, bytes key)

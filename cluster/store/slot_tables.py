@@ -23,7 +23,7 @@ from starling.cluster.store.table import Slot
 from starling.cluster.store.values.storage import STEP_ELEMENTS, Freeable
 from starling.cluster.store.values.types import Value
 from starling.protocol.keyslot import SLOTS, key_slot
-from starling.protocol.value_types import INDEXED
+from starling.protocol.value_types import INDEXED, ValueIndex
 
 END_OF_TIME_MS = (1 << 63) - 1
 
@@ -64,6 +64,8 @@ class SlotTables:
         """For each hidden slot, the hashes that the field expiry index must get back when it is revealed."""
         self.expiry = ExpiryIndex()
         self.field_expiry = FieldExpiry()
+        self.indexes: dict[type, ValueIndex] = {}
+        """By the class of the values. They have exactly the stored keys, expired and hidden ones too."""
         self.lazy_free: LazyFree | None = None
         self.ledger: Ledger | KeyObserver | None = None
         """What each change of a key is reported to."""
@@ -101,9 +103,9 @@ class SlotTables:
     def reindex(self, key: bytes) -> None:
         """Makes the indexes agree with what is stored at a key."""
         value = self._stored_value(key)
-        if type(value) in INDEXED and type(value) not in self.field_expiry.indexes:
-            self.field_expiry.indexes[type(value)] = INDEXED[type(value)]()
-        for kind, index in self.field_expiry.indexes.items():
+        if type(value) in INDEXED and type(value) not in self.indexes:
+            self.indexes[type(value)] = INDEXED[type(value)]()
+        for kind, index in self.indexes.items():
             index.update(key, value if type(value) is kind else None)
 
     def discard(self, key: bytes) -> bool:
@@ -274,7 +276,7 @@ class SlotTables:
         self.slots, self._filled, self._count = _EMPTY_SLOTS, _NONE_FILLED, 0
         self.expiry = ExpiryIndex()
         self.field_expiry.clear()
-        self.field_expiry.indexes = {}
+        self.indexes = {}
         self._postponed_hashes.clear()
         self._keys_replaced(None if self.sizes() is None else Ledger())
 
@@ -292,10 +294,7 @@ class SlotTables:
         self._count, other._count = other._count, self._count
         self.expiry, other.expiry = other.expiry, self.expiry
         self.field_expiry.swap(other.field_expiry)
-        self.field_expiry.indexes, other.field_expiry.indexes = (
-            other.field_expiry.indexes,
-            self.field_expiry.indexes,
-        )
+        self.indexes, other.indexes = other.indexes, self.indexes
         for each, slot in hidden:
             each.hide_slot(slot)
         sizes = self.sizes()
@@ -344,7 +343,7 @@ class SlotTables:
                     self.expiry.set_local(key, 0)
                 if self.ledger is not None:
                     self.ledger.report_size(self.slots, key)
-        for index in self.field_expiry.indexes.values():
+        for index in self.indexes.values():
             for key in dropped:
                 index.update(key, None)
         if self.lazy_free is not None:

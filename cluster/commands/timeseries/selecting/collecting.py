@@ -72,7 +72,7 @@ class Collector:
 
     def step(self) -> bool:
         """Returns whether `found` is complete. If it is not, run() must follow."""
-        index: Any = self._database.field_expiry.indexes.get(TimeSeries)
+        index: Any = self._database.indexes.get(TimeSeries)
         if index is not self._index:  # This is the first step, or the database was flushed or swapped.
             self._begin(index)
         while self._index is not None:

@@ -27,7 +27,7 @@ def assert_exact(database):
         key: database.stored(key).value for slot in database.filled_slots() for key in database.slots[slot]
     }
     labels = {key: value.root.labels for key, value in stored.items() if type(value) is TimeSeries}
-    index = database.field_expiry.indexes.get(TimeSeries)
+    index = database.indexes.get(TimeSeries)
     assert (index.labels if index else {}) == {key: each for key, each in labels.items() if each}
     for name, value in {pair for each in labels.values() for pair in zip(each[::2], each[1::2], strict=True)}:
         having = {
@@ -73,7 +73,7 @@ def test_the_index_of_a_flushed_database_is_freed_in_steps():
     local = Local()
     run(local, *(f"TS.CREATE k{number} LABELS id {number} l v" for number in range(600)))
     detached = local.server.databases[0].detach_all()
-    index, steps = detached.field_expiry.indexes[TimeSeries], free_database(detached)
+    index, steps = detached.indexes[TimeSeries], free_database(detached)
     next(steps)
     assert index.labels
     assert all(steps) and not index.labels and not run(local, "TS.QUERYINDEX l=v")
@@ -157,7 +157,7 @@ class Paused:
             between()
         memory = self.server.queries.memory
         assert not (memory.size_bytes or memory.running or self.server.waiters)
-        assert not any(each.watchers for each in self.server.databases[0].field_expiry.indexes.values())
+        assert not any(each.watchers for each in self.server.databases[0].indexes.values())
         return b" ".join(self.client.take_pending().split()[2::2])
 
 
