@@ -120,7 +120,7 @@ class ValueType(NamedTuple):
     """Yields short commands that create a large value at a missing key. Without it, one RESTORE does."""
     checks_size: bool = False
     """Whether RESTORE refuses a value beyond proto-max-bulk-len or maxmemory, as its own commands do."""
-    index: Callable[[], ValueIndex] | None = None
+    new_index: Callable[[], ValueIndex] | None = None
     """Creates an empty index. A command that edits the indexed part of a value must call `db.reindex()`."""
 
 
@@ -187,7 +187,7 @@ DECLARED: dict[type, ValueType] = {}
 BY_RDB_TYPE: dict[int, KnownType] = {}
 """The types that have an RDB type of their own."""
 INDEXED: dict[type, Callable[[], ValueIndex]] = {}
-"""The `index` of those that have one."""
+"""The `new_index` of those that have one."""
 _BY_NAME: dict[str, ValueType] = {}
 
 
@@ -199,8 +199,8 @@ def announce(known: KnownType) -> None:
 
 def declare(kind: type[DeclaredValue], declared: ValueType) -> None:
     DECLARED[kind] = _BY_NAME[declared.name.decode()] = declared
-    if declared.index is not None:
-        INDEXED[kind] = declared.index
+    if declared.new_index is not None:
+        INDEXED[kind] = declared.new_index
 
 
 def declared_type(name: str, version: int | None = None) -> ValueType | None:

@@ -1,5 +1,5 @@
 from starling.cluster.server.context cimport Context
 from starling.protocol.value_types cimport DeclaredValue
 
-cpdef put_new(Context ctx, bytes key, DeclaredValue value)
+cpdef create_key(Context ctx, bytes key, DeclaredValue value)
 cpdef check_type(Context ctx, DeclaredValue value)

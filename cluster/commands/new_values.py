@@ -8,7 +8,7 @@ from starling.cluster.session.session import Kind
 from starling.protocol.value_types import DeclaredValue
 
 
-def put_new(ctx: Context, key: bytes, value: DeclaredValue) -> None:
+def create_key(ctx: Context, key: bytes, value: DeclaredValue) -> None:
     """Stores a value at a missing key. It may raise CommandError, so call it before any other change."""
     check_type(ctx, value)
     ctx.db.put(key, value)

@@ -1,3 +1,3 @@
 cdef class Formats:
-    cdef public long long field_expiry_offset
+    cdef public long long newer_format_offset
     cdef dict __dict__

@@ -32,7 +32,7 @@ class Formats:
     """The choice of RDB versions.
 
     `origin` is the RDB version of the server that the data came from, if its format matters.
-    `field_expiry_offset` is the replication offset of the last write that set a hash field TTL or is in
+    `newer_format_offset` is the replication offset of the last write that set a hash field TTL or is in
     `version_offsets`, or 0. That has the offset of the last write that created a value which needs each RDB
     version.
     """
@@ -40,7 +40,7 @@ class Formats:
     def __init__(self, options: ServerOptions) -> None:
         self._options = options
         self.origin = versions.REDIS_7_0
-        self.field_expiry_offset = 0
+        self.newer_format_offset = 0
         self.version_offsets: dict[int, int] = {}
 
     @property

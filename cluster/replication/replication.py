@@ -341,20 +341,20 @@ class Replication:
         self.data_generation += 1
         self.synced_offset = -1
         self.divergence.clear()
-        self.formats.field_expiry_offset = 0
+        self.formats.newer_format_offset = 0
         self.formats.version_offsets.clear()
 
     def note_field_expiry(self) -> None:
         """Records that the current command sets a hash field TTL, which not every replica can apply."""
         # A replica has counted the command in its offset already, and a primary has not.
         if self.backlog is not None:
-            self.formats.field_expiry_offset = self.offset + (self.primary is None)
+            self.formats.newer_format_offset = self.offset + (self.primary is None)
 
     def note_new_value(self, value: object) -> None:
         """Records that the current command creates a value, whose type not every replica may have."""
         if self.backlog is not None and (version := needed_version(value)):
             self.note_field_expiry()  # Only a replica that is behind this offset is examined.
-            self.formats.version_offsets[version] = self.formats.field_expiry_offset
+            self.formats.version_offsets[version] = self.formats.newer_format_offset
 
     def apply_failed(self, error: str, now_ms: int, *, is_unknown_command: bool = False) -> None:
         """Records that a command from our primary could not be applied."""

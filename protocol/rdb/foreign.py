@@ -16,11 +16,6 @@ from starling.protocol.value_types import declared_type
 _MAY_BE_IGNORED: Final = 1
 
 
-def is_foreign(kind: int, _version: int) -> bool:
-    """Whether `kind` is a valid type that Starling cannot hold unless it is declared."""
-    return kind == codes.MODULE_2
-
-
 def is_foreign_key(source: Source, kind: int) -> bool:
     """Looks ahead to see whether the next key is a module's value that no declared type can load."""
     if kind != codes.MODULE_2:

@@ -1,7 +1,7 @@
 cimport cython
 
 from starling.cluster.commands.arrays.access cimport index_reply, parse_cursor, parse_index
-from starling.cluster.commands.new_values cimport put_new
+from starling.cluster.commands.new_values cimport create_key
 from starling.cluster.commands.tokens cimport int64
 from starling.cluster.server.context cimport Context
 from starling.cluster.store.arrays.elements cimport Elements

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from starling.cluster.commands.arrays.access import index_reply, parse_cursor, parse_index, wrong_arity
-from starling.cluster.commands.new_values import put_new
+from starling.cluster.commands.new_values import create_key
 from starling.cluster.commands.tokens import int64
 from starling.cluster.server.context import Context
 from starling.cluster.spec.errors import CommandError
@@ -23,7 +23,7 @@ def _array(ctx: Context, key: bytes) -> Array:
     array = ctx.db.typed_for_write(key, Array)
     if array is None:
         array = Array()
-        put_new(ctx, key, array)
+        create_key(ctx, key, array)
         ctx.server.replication.note_new_value(array)
     return array
 

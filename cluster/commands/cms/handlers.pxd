@@ -2,7 +2,7 @@ cimport cython
 
 from starling.cluster.commands.arguments cimport float64
 from starling.cluster.commands.bloom.common cimport info_reply, parse_depth, zeroed
-from starling.cluster.commands.new_values cimport put_new
+from starling.cluster.commands.new_values cimport create_key
 from starling.cluster.commands.tokens cimport int64, int64_between, is_option
 from starling.cluster.server.context cimport Context
 from starling.cluster.store.cms.counters cimport Counters

@@ -7,7 +7,7 @@ from struct import Struct
 
 from starling.cluster.commands.arguments import float64
 from starling.cluster.commands.bloom.common import info_reply, parse_depth, titles, wrong_arity, zeroed
-from starling.cluster.commands.new_values import put_new
+from starling.cluster.commands.new_values import create_key
 from starling.cluster.commands.tokens import int64, int64_between, is_option
 from starling.cluster.server.context import Context
 from starling.cluster.spec.errors import CommandError
@@ -114,7 +114,7 @@ def _check_missing(ctx: Context, key: bytes) -> None:
 
 
 def _create(ctx: Context, key: bytes, width: int, depth: int) -> Reply:
-    put_new(ctx, key, CountMinSketch(Counters(width, depth, 0, zeroed(ctx, 0, [4 * width * depth])[0])))
+    create_key(ctx, key, CountMinSketch(Counters(width, depth, 0, zeroed(ctx, 0, [4 * width * depth])[0])))
     ctx.changed(key, b"cms.init")
     return OK
 

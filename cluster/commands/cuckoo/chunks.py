@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from starling.cluster.commands.bloom.common import zeroed
 from starling.cluster.commands.cuckoo.reads import existing
-from starling.cluster.commands.new_values import put_new
+from starling.cluster.commands.new_values import create_key
 from starling.cluster.commands.tokens import int64
 from starling.cluster.server.context import Context
 from starling.cluster.spec.errors import CommandError
@@ -59,7 +59,7 @@ def _create(ctx: Context, key: bytes, chunk: bytes) -> None:
     header = Header(*HEADER.unpack(chunk))
     if not header.is_valid():
         raise CommandError("Couldn't create filter!")
-    put_new(ctx, key, header.filter_with(zeroed(ctx, 0, header.layer_sizes())))
+    create_key(ctx, key, header.filter_with(zeroed(ctx, 0, header.layer_sizes())))
 
 
 def _write(layers: list[bytearray], iterator: int, chunk: bytes) -> None:

@@ -2,7 +2,7 @@ cimport cython
 
 from starling.cluster.commands.bloom.common cimport is_client, zeroed
 from starling.cluster.commands.cuckoo.reads cimport existing, table_in
-from starling.cluster.commands.new_values cimport put_new
+from starling.cluster.commands.new_values cimport create_key
 from starling.cluster.commands.tokens cimport int64, is_option
 from starling.cluster.server.context cimport Context
 from starling.cluster.store.cuckoo.table cimport Table

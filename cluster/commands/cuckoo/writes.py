@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from starling.cluster.commands.bloom.common import is_client, wrong_arity, zeroed
 from starling.cluster.commands.cuckoo.reads import existing, table_in
-from starling.cluster.commands.new_values import put_new
+from starling.cluster.commands.new_values import create_key
 from starling.cluster.commands.tokens import int64, is_option
 from starling.cluster.server.context import Context
 from starling.cluster.spec.errors import CommandError
@@ -110,7 +110,7 @@ def _create(
 ) -> Table:
     layers = zeroed(ctx, 0, [_power_of_two(capacity // bucket_size) * bucket_size])
     table = Table(layers, 0, 0, bucket_size, iterations, _power_of_two(expansion))
-    put_new(ctx, key, CuckooFilter(table))
+    create_key(ctx, key, CuckooFilter(table))
     return table
 
 

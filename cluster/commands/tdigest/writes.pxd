@@ -2,7 +2,7 @@ cimport cython
 
 from starling.cluster.commands.allocations cimport allocation_refusal, check_allocation
 from starling.cluster.commands.arguments cimport float64
-from starling.cluster.commands.new_values cimport put_new
+from starling.cluster.commands.new_values cimport create_key
 from starling.cluster.commands.tdigest.access cimport existing
 from starling.cluster.commands.tokens cimport int64, is_option
 from starling.cluster.server.context cimport Context

@@ -5,7 +5,7 @@ from __future__ import annotations
 from starling.cluster.commands.allocations import allocation_refusal, check_allocation
 from starling.cluster.commands.arguments import float64
 from starling.cluster.commands.bloom.common import is_client, wrong_arity
-from starling.cluster.commands.new_values import put_new
+from starling.cluster.commands.new_values import create_key
 from starling.cluster.commands.tdigest.access import existing
 from starling.cluster.commands.tokens import int64, is_option
 from starling.cluster.server.context import Context
@@ -28,7 +28,7 @@ def create(ctx: Context, key: bytes, *args: bytes) -> Reply:
         raise CommandError("ERR T-Digest: key already exists")
     if args and not (is_option(args[0], b"compression") or is_option(args[1], b"compression")):
         raise CommandError(_WRONG_KEYWORD)
-    put_new(ctx, key, TDigest(_new_sketch(ctx, _compression(args[1]) if args else _COMPRESSION)))
+    create_key(ctx, key, TDigest(_new_sketch(ctx, _compression(args[1]) if args else _COMPRESSION)))
     return _changed(ctx, key, b"tdigest.create")
 
 
@@ -95,7 +95,7 @@ def _merge(ctx: Context, destination: bytes, numkeys: bytes, args: tuple[bytes, 
         has_grown = source.count > 0
     sketch.finish_write()
     if old is None:
-        put_new(ctx, destination, TDigest(sketch))
+        create_key(ctx, destination, TDigest(sketch))
     else:
         ctx.db.put(destination, TDigest(sketch))  # As in RedisBloom, the key loses its TTL.
     return _changed(ctx, destination, b"tdigest.merge")

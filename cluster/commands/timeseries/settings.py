@@ -6,7 +6,7 @@ As in RedisTimeSeries, a keyword also counts among the labels, where older clien
 from __future__ import annotations
 
 from starling.cluster.commands.arguments import float64
-from starling.cluster.commands.new_values import put_new
+from starling.cluster.commands.new_values import create_key
 from starling.cluster.commands.timeseries.access import argument, existing, find, stored, wrong_arity
 from starling.cluster.commands.tokens import int64, is_option
 from starling.cluster.server.context import Context
@@ -29,7 +29,7 @@ def _create(ctx: Context, key: bytes, args: tuple[bytes, ...]) -> Reply:
     series = parse_settings(ctx, key, args)
     if stored(ctx, key) is not None:
         raise CommandError("ERR TSDB: key already exists")
-    put_new(ctx, key, TimeSeries(series))
+    create_key(ctx, key, TimeSeries(series))
     ctx.changed(key, b"ts.create")
     return OK
 

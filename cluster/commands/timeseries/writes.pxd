@@ -1,7 +1,7 @@
 cimport cython
 
 from starling.cluster.commands.arguments cimport float64
-from starling.cluster.commands.new_values cimport put_new
+from starling.cluster.commands.new_values cimport create_key
 from starling.cluster.commands.timeseries.access cimport argument, existing, find, series_in, stored
 from starling.cluster.commands.timeseries.compaction cimport (
     check_rules, compact_deletion, compact_sample, source_of, visible_rules,

@@ -6,7 +6,7 @@ import re
 from math import inf, nan
 
 from starling.cluster.commands.arguments import float64
-from starling.cluster.commands.new_values import put_new
+from starling.cluster.commands.new_values import create_key
 from starling.cluster.commands.timeseries.access import (
     argument,
     existing,
@@ -133,7 +133,7 @@ def _add(ctx: Context, key: bytes, time_text: bytes, value_text: bytes, args: tu
     found, policy = stored(ctx, key), 0
     if found is None:
         found = TimeSeries(parse_settings(ctx, key, args))
-        put_new(ctx, key, found)
+        create_key(ctx, key, found)
     elif args and isinstance(found, TimeSeries):
         policy = parse_policy(args, b"on_duplicate")
     series = series_in(found)
@@ -213,7 +213,7 @@ def _increase(
     if not abs(value) < _INFINITY and ctx.client.kind is not _PRIMARY:
         raise CommandError("ERR TSDB: increment would produce NaN or Infinity")
     if is_missing:
-        put_new(ctx, key, TimeSeries(series))
+        create_key(ctx, key, TimeSeries(series))
     if series.rules:
         check_rules(ctx, series)
     if _is_ignored(ctx, series, time, value, _LAST):

@@ -3,7 +3,7 @@ cimport cython
 from starling.cluster.commands.allocations cimport check_allocation
 from starling.cluster.commands.arguments cimport float64
 from starling.cluster.commands.bloom.common cimport info_reply, is_client, parse_depth, zeroed
-from starling.cluster.commands.new_values cimport put_new
+from starling.cluster.commands.new_values cimport create_key
 from starling.cluster.commands.tokens cimport int64_between
 from starling.cluster.server.context cimport Context
 from starling.cluster.store.cms.cells cimport cell

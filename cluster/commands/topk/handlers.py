@@ -12,7 +12,7 @@ from starling.cluster.commands.bloom.common import (
     wrong_arity,
     zeroed,
 )
-from starling.cluster.commands.new_values import put_new
+from starling.cluster.commands.new_values import create_key
 from starling.cluster.commands.tokens import int64_between
 from starling.cluster.server.context import Context
 from starling.cluster.spec.errors import CommandError
@@ -73,7 +73,7 @@ def _reserve(ctx: Context, key: bytes, size_text: bytes, args: tuple[bytes, ...]
     # The limit covers the saved form, which is larger, so that RESTORE accepts what DUMP returns.
     check_allocation(ctx, 8 * width * depth + (ENTRY_BYTES - 7) * size, 8 * size)
     buckets, heap = zeroed(ctx, 8 * size, [8 * width * depth, 8 * size])
-    put_new(ctx, key, TopK(Ranking(width, decay, buckets, heap, [None] * size)))
+    create_key(ctx, key, TopK(Ranking(width, decay, buckets, heap, [None] * size)))
     ctx.changed(key, b"topk.reserve")
     return OK
 

@@ -386,7 +386,7 @@ class ReplicaLinks:
         A Redis replica skips a command that it does not know, together with its whole transaction.
         """
         replica = channel.replica
-        if offset > self._replication.formats.field_expiry_offset or replica.rdb_version == versions.STARLING:
+        if offset > self._replication.formats.newer_format_offset or replica.rdb_version == versions.STARLING:
             return True
         needed = self._replication.formats.needed_from(offset)
         if replica.has_field_expiry and versions.has_types_of(replica.rdb_version, needed):

@@ -33,7 +33,8 @@ def save(series: Series) -> Iterator[SavedField]:
     yield int(series.source is not None)
     if series.source is not None:
         yield series.source
-    yield from (series.ignored_ms, series.ignored_change, len(series.labels) // 2, *series.labels)
+    yield from (series.ignored_ms, series.ignored_change, len(series.labels) // 2)
+    yield from series.labels
     yield len(series.rules)
     for rule in series.rules:
         yield from rule_fields(rule)

@@ -101,6 +101,6 @@ declare(
         defragment=_defragment,
         commands=_commands,
         checks_size=True,
-        index=LabelIndex,
+        new_index=LabelIndex,
     ),
 )

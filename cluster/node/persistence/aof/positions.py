@@ -300,7 +300,7 @@ class PositionAnnotations:
         at = aof_buffer.submitted_bytes + len(pending)
         is_checkpoint = has_gap or self._is_checkpoint_due(at)
         if is_checkpoint:
-            self._had_field_expiry = self._formats.field_expiry_offset > 0
+            self._had_field_expiry = self._formats.newer_format_offset > 0
             distance = -1 if has_gap else at - self._checkpoint_at
             checkpoint = Checkpoint(
                 distance, self._link, self._had_field_expiry, replication.history(), replication.token
@@ -327,7 +327,7 @@ class PositionAnnotations:
         return (
             at - self._checkpoint_at >= _CHECKPOINT_BYTES
             or self._checkpoint_id != self._replication.id
-            or self._had_field_expiry != (self._formats.field_expiry_offset > 0)
+            or self._had_field_expiry != (self._formats.newer_format_offset > 0)
         )
 
     def _sum(self) -> None:

@@ -287,7 +287,7 @@ class DataSet:
         if server.replication.unpropagated_changes:  # A command has failed in the replay.
             return False
         history = Position(checkpoint.history.id, offset, checkpoint.history.ancestors)
-        server.replication.formats.field_expiry_offset = offset if checkpoint.has_field_expiry else 0
+        server.replication.formats.newer_format_offset = offset if checkpoint.has_field_expiry else 0
         return self._resume(
             Offer(history, last.data_offset, checkpoint.token, is_from_aof=True), last.database
         )
