@@ -38,10 +38,14 @@ FLOAT_HSET: Final = b"HSeT"
 UNDO: Final = b"UNDO"
 UNDO_SET, UNDO_RESTORE, UNDO_UNLINK, UNDO_RENAME = b"sET", b"rESTORE", b"uNLINK", b"rENAME"
 """How `starling undo` spells its own writes, so that a later run does not take them for a client's."""
+RULE: Final = b"RULE"
+RULE_ADD, RULE_DEL, RULE_ALTER = b"tS.ADD", b"tS.DEL", b"tS.ALTER"
+"""How a node spells what the previous command has already done to a key that a compaction rule links."""
 ORIGINS: Final = {
     FLOAT_SET: b"INCRBYFLOAT",
     FLOAT_HSET: b"HINCRBYFLOAT",
     **dict.fromkeys((UNDO_SET, UNDO_RESTORE, UNDO_UNLINK, UNDO_RENAME), UNDO),
+    **dict.fromkeys((RULE_ADD, RULE_DEL, RULE_ALTER), RULE),
 }
 ALIASES_DIRECTIVE: Final = "archive-replay-aliases"
 REPLAY_DIRECTIVES: Final = ("hll-sparse-max-bytes", "reported-redis-version", ALIASES_DIRECTIVE)

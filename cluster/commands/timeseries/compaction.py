@@ -20,6 +20,7 @@ from starling.cluster.store.timeseries.aggregators import Aggregate
 from starling.cluster.store.timeseries.reader import Reader
 from starling.cluster.store.timeseries.rules import Rule
 from starling.cluster.store.timeseries.series import POLICIES, Series
+from starling.protocol.archiving import RULE_ADD, RULE_DEL
 from starling.protocol.doubles import format_double
 from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.types import OK, Reply
@@ -224,7 +225,7 @@ def _write(
         ctx.changed(rule.destination, b"ts.add:dest")
         if ctx.propagates():
             commands.append(
-                [b"TS.ADD", rule.destination, b"%d" % time, format_double(value), b"ON_DUPLICATE", b"LAST"]
+                [RULE_ADD, rule.destination, b"%d" % time, format_double(value), b"ON_DUPLICATE", b"LAST"]
             )
 
 
@@ -234,4 +235,4 @@ def _erase(
     destination = _destination(ctx, series, rule) if first <= last else None
     if destination is not None and destination.remove(first, last):
         ctx.changed(rule.destination, b"ts.del")
-        commands.append([b"TS.DEL", rule.destination, b"%d" % first, b"%d" % last])
+        commands.append([RULE_DEL, rule.destination, b"%d" % first, b"%d" % last])

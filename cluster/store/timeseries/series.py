@@ -13,6 +13,7 @@ from starling.cluster.store.timeseries.chunks import first_time
 from starling.cluster.store.timeseries.reader import Reader
 from starling.cluster.store.timeseries.rules import Rule
 from starling.cluster.store.timeseries.samples import Samples, rows_until, time_at, value_at
+from starling.protocol.archiving import RULE_ALTER
 from starling.protocol.value_types import DeclaredValue
 
 POLICIES = (b"", b"block", b"last", b"first", b"min", b"max", b"sum")
@@ -152,7 +153,7 @@ class TimeSeries(DeclaredValue):
             series.source = new
         else:
             return None
-        return [b"TS.ALTER", series.name]
+        return [RULE_ALTER, series.name]
 
     def set_key(self, key: bytes, *, keeps_links: bool) -> None:
         series = self.root
