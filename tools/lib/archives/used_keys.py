@@ -20,7 +20,7 @@ from starling.protocol.rdb.source import Source
 from starling.protocol.search_definitions import DEFINE
 from starling.protocol.value_types import own_format
 from starling.tools.lib.archives.points import ShardPoint
-from starling.tools.lib.archives.writes import StreamParser, only_key, spec_of
+from starling.tools.lib.archives.writes import StreamParser, only_key, spec_of, uses_links
 from starling.tools.lib.bulk.reading.large_key import LargeKey, encode_length
 from starling.tools.lib.bulk.reading.rdb_file import Part, RdbFile, UnreadableFileError
 from starling.tools.lib.files.temporary import temporary_space
@@ -42,6 +42,8 @@ def used_keys(shard: ShardPoint, stream: Path) -> set[bytes] | None:
     with suppress(LookupError):  # The node reports a malformed command.
         for found in StreamParser(shard, with_moves=True).parse_file(stream, shard, shard.read_ms):
             for _, _, argv in chain.from_iterable(found.writes):
+                if uses_links(argv[0]):
+                    return None
                 if position := only_key(argv[0]):
                     names.add(argv[position])
                 elif argv[0] not in _WITHOUT_KEYS:

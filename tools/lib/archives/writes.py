@@ -110,6 +110,11 @@ def written_keys(argv: list[bytes]) -> list[bytes]:
     return [argv[at] for at, flags in spec.flagged_keys(argv) if "RO" not in flags] if spec else []
 
 
+def uses_links(name: bytes) -> bool:
+    """Whether a command may also use the keys that its keys' values name, as compaction rules do."""
+    return name.startswith(b"TS.")
+
+
 def copy_database(database: int, argv: list[bytes]) -> int:
     """Returns the database into which a COPY in `database` writes. The last DB option counts."""
     named = [int(value) for option, value in pairwise(argv[3:]) if option.upper() == b"DB"]
