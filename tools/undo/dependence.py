@@ -14,21 +14,26 @@ from decimal import Decimal, InvalidOperation
 from itertools import batched, takewhile
 from typing import Any
 
+from starling.protocol.archiving import RULE
 from starling.protocol.resp.types import ErrorReply
-from starling.tools.lib.archives.writes import copy_database, only_key, spec_of
+from starling.tools.lib.archives.writes import copy_database, only_key, spec_of, uses_links
 from starling.tools.undo.local_server import LocalServer
 
 type Argv = list[bytes]
 
 _ADDITIONS = frozenset(
     b"INCR INCRBY DECR DECRBY INCRBYFLOAT APPEND HINCRBY HINCRBYFLOAT ZINCRBY LPUSH RPUSH SADD PFADD XADD "
-    b"BF.ADD BF.MADD PEXPIREAT PERSIST HPEXPIREAT HPERSIST".split()
+    b"BF.ADD BF.MADD PEXPIREAT PERSIST HPEXPIREAT HPERSIST TS.INCRBY TS.DECRBY ARINSERT ARRING "
+    b"CF.ADD CF.ADDNX CF.INSERT CF.INSERTNX CF.COMPACT CMS.INCRBY CMS.MERGE TOPK.ADD TOPK.INCRBY "
+    b"TDIGEST.ADD TDIGEST.MERGE".split()
 )
 """These overwrite nothing, so they are right on any value that accepts them."""
 _JSON_ADDITIONS = frozenset(b"JSON.NUMINCRBY JSON.ARRAPPEND JSON.STRAPPEND".split())
 _BY_NAMES = re.compile(rb"""\$?(?:\.?[\w-]++|\[(?:"[^"]*+"|'[^']*+')\])*+\.?""").fullmatch
 """A JSON path with an index, a wildcard or a filter may lead to another element in the wanted value."""
-_CONDITIONAL = frozenset((*b"SET HSETNX RENAMENX COPY MOVE LPUSHX RPUSHX JSON.SET".split(), *_JSON_ADDITIONS))
+_CONDITIONAL = frozenset(
+    (*b"SET HSETNX RENAMENX COPY MOVE LPUSHX RPUSHX JSON.SET ARSEEK".split(), *_JSON_ADDITIONS)
+)
 """These can do nothing without an error."""
 _FLOAT_DIGITS = 17
 _FLOAT_EXPONENT_MAX = 9
@@ -51,14 +56,44 @@ _PARTS: dict[bytes, Callable[[Argv], Argv]] = {
     b"SETBIT": lambda argv: [b"GETBIT", *argv[1:3]],
     **dict.fromkeys((b"LPUSHX", b"RPUSHX"), lambda argv: [b"EXISTS", argv[1]]),
     **dict.fromkeys((b"JSON.SET", b"JSON.DEL"), lambda argv: [b"JSON.GET", *argv[1:3]]),
+    **dict.fromkeys((b"TS.ADD", b"TS.MADD"), lambda argv: [b"TS.RANGE", *argv[1:3], argv[2]]),
+    b"TS.DEL": lambda argv: [b"TS.RANGE", *argv[1:]],
+    b"CF.DEL": lambda argv: [b"CF.COUNT", *argv[1:]],
+    b"TDIGEST.RESET": lambda argv: [b"DUMP", argv[1]],
+    b"ARSET": lambda argv: [b"ARSCAN", *argv[1:3], b"%d" % (int(argv[2]) + len(argv) - 4)],
+    b"ARMSET": lambda argv: [b"ARMGET", argv[1], *argv[2::2]],
+    b"ARDEL": lambda argv: [b"ARMGET", *argv[1:]],
+    b"ARSEEK": lambda argv: [b"ARNEXT", argv[1]],
 }
 """For each command that overwrites only a part of its key, the command that reads this part."""
+_SERIES_SETTINGS = (
+    b"retentionTime chunkSize duplicatePolicy labels ignoreMaxTimeDiff ignoreMaxValDiff".split()
+)
+
+
+def _series_settings(server: LocalServer, database: int, key: bytes, _argv: Argv) -> object:
+    reply = server.run(database, [b"TS.INFO", key])
+    pairs = batched(reply, 2, strict=True) if isinstance(reply, list) else ()
+    return [value for name, value in pairs if bytes(name) in _SERIES_SETTINGS]
+
+
+def _array_ranges(server: LocalServer, database: int, key: bytes, argv: Argv) -> object:
+    return [server.run(database, [b"ARSCAN", key, *each]) for each in batched(argv[2:], 2, strict=True)]
+
+
+_PART_READERS: dict[bytes, Callable[[LocalServer, int, bytes, Argv], object]] = {
+    b"TS.ALTER": _series_settings,
+    b"ARDELRANGE": _array_ranges,
+    **dict.fromkeys((b"TS.CREATERULE", b"TS.DELETERULE"), lambda server, at, key, _: server.links(at, key)),
+}
+"""Like _PARTS, for the parts that no single command returns."""
 _SPLITS: dict[bytes, Callable[[Argv], list[Argv]]] = {
     **dict.fromkeys((b"DEL", b"UNLINK"), lambda argv: [[argv[0], key] for key in argv[1:]]),
     **dict.fromkeys(
         (b"MSET", b"MSETNX"), lambda argv: [[b"SET", *each] for each in batched(argv[1:], 2, strict=True)]
     ),
     b"JSON.MSET": lambda argv: [[b"JSON.SET", *each] for each in batched(argv[1:], 3, strict=True)],
+    b"TS.MADD": lambda argv: [[argv[0], *each] for each in batched(argv[1:], 3, strict=True)],
     b"SMOVE": lambda argv: [[b"SREM", argv[1], argv[3]], [b"SADD", *argv[2:]]],
 }
 """The commands with several keys, between which no data flows."""
@@ -88,6 +123,11 @@ def linked_keys(argv: Argv) -> list[bytes]:
     return [] if argv[0] in _SPLITS else [key for _, key, _ in used_keys(0, argv)]
 
 
+def follows_links(argv: Argv) -> bool:
+    """Whether the other ends of its keys' compaction rules must be loaded. A RENAME updates them."""
+    return uses_links(argv[0]) or argv[0] in (b"RENAME", b"RENAMENX")
+
+
 def unknown_result(argv: Argv, use: str) -> str:
     """Says why the replay cannot know a key after this command, or returns ""."""
     is_unknown = argv[0] == b"SORT" and use == "OW" and any(b"*" in each for each in argv[2:])
@@ -104,7 +144,9 @@ def overwrites_nothing(name: bytes, argv: Argv) -> bool:
         return start == 0 <= stop or (start < 0 and stop == -1)
     if name in _JSON_ADDITIONS:
         return _has_stable_path(argv)
-    return name in _ADDITIONS or name in _POPS or (name == b"ZADD" and b"INCR" in _zadd_options(argv))
+    if name == b"ZADD":
+        return b"INCR" in _zadd_options(argv)
+    return name in _ADDITIONS or name in _POPS or name == RULE
 
 
 def _has_stable_path(argv: Argv) -> bool:
@@ -112,12 +154,18 @@ def _has_stable_path(argv: Argv) -> bool:
 
 
 def has_parts(name: bytes, argv: Argv) -> bool:
-    return name in _PARTS and (not name.startswith(b"JSON.") or _has_stable_path(argv))
+    return name in _PART_READERS or (
+        name in _PARTS and (not name.startswith(b"JSON.") or _has_stable_path(argv))
+    )
 
 
-def has_same_part(actual: LocalServer, wanted: LocalServer, database: int, argv: Argv) -> bool:
+def has_same_part(actual: LocalServer, wanted: LocalServer, database: int, key: bytes, argv: Argv) -> bool:
+    if reader := _PART_READERS.get(argv[0]):
+        return reader(actual, database, key, argv) == reader(wanted, database, key, argv)
     read = _PARTS[argv[0]](argv)
     one, other = actual.run(database, read), wanted.run(database, read)
+    if read[0] == b"TS.RANGE":  # It fails for a missing key.
+        one, other = ([] if type(each) is ErrorReply else each for each in (one, other))
     if argv[0] == b"LREM" and type(one) is type(other) is list:
         return len(one) == len(other)  # The elements may have other positions.
     if argv[0] == b"HSET" and one == other:  # HSETEX KEEPTTL comes as HSET, and then the actual TTLs.
@@ -139,9 +187,22 @@ def run_on_both(actual: LocalServer, wanted: LocalServer, database: int, name: b
         return _pop(actual, wanted, database, argv)
     repeated = _REPEATS.get(name, _as_it_is)(actual, database, name, argv)
     changes = wanted.server.dirty
-    if repeated and type(wanted.run(database, repeated)) is ErrorReply:
+    if name == b"TS.CREATERULE" and _has_rule(wanted, database, *argv[1:3]):
+        return False  # Only clients are refused, and the new rule would lose the open bucket.
+    if repeated and _has_failed(name, wanted.run(database, repeated)):
         return False
     return name not in _CONDITIONAL or wanted.server.dirty != changes
+
+
+def _has_rule(server: LocalServer, database: int, key: bytes, other: bytes) -> bool:
+    return other in server.links(database, key) and key in server.links(database, other)
+
+
+def _has_failed(name: bytes, reply: Any) -> bool:
+    """Some commands have a result for each item, which is -1 if a cuckoo filter is full."""
+    if name in (b"TS.MADD", b"CF.INSERT", b"CF.INSERTNX") and type(reply) is list:
+        return any(type(each) is ErrorReply or each == -1 for each in reply)
+    return type(reply) is ErrorReply
 
 
 def _as_it_is(actual: LocalServer, database: int, _name: bytes, argv: Argv) -> Argv:

@@ -22,6 +22,7 @@ from starling.cluster.store.key_entry import expiry_of, value_in
 from starling.cluster.store.keyspace import Keyspace
 from starling.cluster.store.values.expiring_hash import ExpiringHash
 from starling.protocol.archiving import REPLAY_DIRECTIVES, NodeState
+from starling.protocol.value_types import DeclaredValue
 from starling.tools.undo.values import Value
 
 _SNAPSHOT_PART_BYTES = 16 << 20
@@ -109,9 +110,14 @@ class LocalServer:
         value = value_in(entry)
         if isinstance(value, bytes | bytearray):
             return Value(bytes(value), expiry_of(entry), len(value), is_string=True)
-        return Value(
-            dump(value, compress=False), expiry_of(entry), estimated_bytes(key, entry, SAMPLED_MEMBERS)
-        )
+        weight, has_links = estimated_bytes(key, entry, SAMPLED_MEMBERS), bool(self.links(database, key))
+        return Value(dump(value, compress=False), expiry_of(entry), weight, has_links=has_links)
+
+    def links(self, database: int, key: bytes) -> list[bytes]:
+        """Returns the keys that a value names, such as the other ends of its compaction rules."""
+        entry = self._databases[database].stored(key)
+        value = None if entry is None else value_in(entry)
+        return value.linked_keys() if isinstance(value, DeclaredValue) else []
 
     def put(self, database: int, key: bytes, value: Value | None) -> None:
         keys = self._databases[database]

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from dataclasses import dataclass, field
 
+from starling.protocol.archiving import RULE
 from starling.tools.lib.archives.selection import CommandFilter
 from starling.tools.lib.archives.writes import OF_ALL_KEYS, UNKNOWN_DATABASE, Command, Writes, written_keys
 from starling.tools.lib.console.quoting import quoted
@@ -62,7 +63,11 @@ class Naming:
             self.only_deleted and not self.is_by_key(write)
         ):
             return []
-        return [each for each in write if self.commands.fits(each) and self._has_listed_key(each)]
+        return [
+            each
+            for each in write
+            if each[1] != RULE and self.commands.fits(each) and self._has_listed_key(each)
+        ]
 
     def _has_listed_key(self, command: Command) -> bool:
         database, name, argv = command

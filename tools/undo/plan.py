@@ -14,7 +14,7 @@ from starling.tools.undo import notes
 from starling.tools.undo.groups import Groups
 from starling.tools.undo.key_list import Action
 from starling.tools.undo.naming import Naming
-from starling.tools.undo.store import KeyStore, Reference, Row, expiry_and_weight
+from starling.tools.undo.store import KeyStore, Reference, Row, expiry_and_weight, has_links
 from starling.tools.undo.values import are_equal
 
 type Unit = list[Row]
@@ -71,7 +71,12 @@ class Plan:
         due = {each.id for each in rows if self._is_due(each)}
         if not due or any(map(self._own_reason, rows)):
             return []
-        unit = [it for it in rows if it.id in due or self._naming.covers(it.database, it.key)]
+        # A write to a series can change its rules' destinations, so it needs a guard in any case.
+        unit = [
+            it
+            for it in rows
+            if it.id in due or self._naming.covers(it.database, it.key) or has_links(it.actual)
+        ]
         for row in unit:
             row.wanted = row.wanted if row.id in due else row.actual
         unit[0].skipped = notes.merged(each.skipped for each in rows)

@@ -7,10 +7,17 @@ from enum import Enum, auto
 from itertools import groupby
 from typing import NamedTuple
 
-from starling.protocol.archiving import UNDO
+from starling.protocol.archiving import RULE, UNDO
 from starling.tools.lib.archiver.clock import TOLERANCE_MS
 from starling.tools.lib.archives.points import Point, ShardPoint
-from starling.tools.lib.archives.writes import OF_ALL_KEYS, UNKNOWN_DATABASE, Command, Writes, only_key
+from starling.tools.lib.archives.writes import (
+    OF_ALL_KEYS,
+    UNKNOWN_DATABASE,
+    Command,
+    Writes,
+    only_key,
+    uses_links,
+)
 from starling.tools.lib.bulk.writing.large_values import is_temporary
 from starling.tools.lib.console.units import first_few
 from starling.tools.undo import dependence, notes
@@ -46,10 +53,15 @@ class _Step(NamedTuple):
 
 
 class Replay:
-    """`together` has the ids of the rows that must be undone together, or not at all."""
+    """`together` has the ids of the rows that must be undone together, or not at all.
+
+    A key's *partners* are the other ends of its compaction rules. `lacking` has those that are not replayed.
+    """
 
     def __init__(self, naming: Naming, survey: Survey, start: Start, dependents: Dependents) -> None:
         self.together: Groups[int] = Groups()
+        self.lacking: set[bytes] = set()
+        self._joined: set[int] = set()
         self.discarded = self.expirations = 0
         self._naming, self._survey, self._start, self._dependents = naming, survey, start, dependents
         self._keys = keys = start.workspace
@@ -81,6 +93,32 @@ class Replay:
                     self._apply_write(batch.shard, [command], [])
         self._keys.make_room(batch.size_bytes)
 
+    def join_partners(self) -> None:
+        """Partners are written in one step, or a bucket that closes in between would be lost."""
+        keys = self._keys
+        keys.save()
+        for found in keys.store.pending_with_links():
+            if found.id not in self._joined:
+                self._joined.add(found.id)
+                row = keys.open(found.database, found.key)
+                self.together.join([row.id, *(each.id for each in self._partners(row))])
+                keys.make_room(0)
+
+    def _partners(self, row: Row) -> Iterator[Row]:
+        """Loads them. A link has no effect unless both keys name each other."""
+        for key in self._keys.links(row):
+            if (other := self._open(row.database, key, RULE)) is None:
+                self.lacking.add(key)
+                row.reason = (
+                    row.reason or "a new compaction rule links it with another key. Run the undo again"
+                )
+            elif row.key in self._keys.links(other):
+                yield other
+
+    def _partners_in(self, step: _Step) -> list[Row]:
+        rows = step.rows if dependence.follows_links(step.argv) else ()
+        return [each for row in rows for each in self._partners(row)]
+
     def _repeat_quickly(self, database: int, name: bytes, argv: list[bytes]) -> bool:
         """Returns False unless it is a common good command. The replay must be faster than the clients."""
         if not (at := only_key(argv[0])) or name in (UNDO, b"MOVE"):
@@ -89,6 +127,8 @@ class Replay:
             row := self._keys.recent.get((database, argv[at])) or self._open(database, argv[at], name)
         ) is None:
             return True
+        if uses_links(argv[0]) and (name == RULE or self._keys.links(row)):
+            return False
         if not row.differs:
             self._actual.run(database, argv)
         elif not (dependence.overwrites_nothing(name, argv) or self._sets_same_part(database, name, argv)):
@@ -102,7 +142,7 @@ class Replay:
         return (
             name != b"HDEL"
             and dependence.has_parts(name, argv)
-            and dependence.has_same_part(self._actual, self._wanted, database, argv)
+            and dependence.has_same_part(self._actual, self._wanted, database, argv[1], argv)
         )
 
     def _apply_write(self, shard: ShardPoint, write: list[Command], named: list[Command]) -> None:
@@ -202,7 +242,9 @@ class Replay:
     def _apply_steps(self, steps: list[_Step], *, may_be_bad: bool, undone: list[str] | None = None) -> None:
         """An expiry is no write of a client. It comes as a deletion, before the write that has found it."""
         if not may_be_bad and not any(
-            row.differs or step.name == UNDO for step in steps for row in step.rows
+            row.differs or step.name == UNDO or dependence.follows_links(step.argv)
+            for step in steps
+            for row in step.rows
         ):
             for step in steps:
                 self._run_shared(step)
@@ -251,6 +293,7 @@ class Replay:
     def _run_shared(self, step: _Step) -> None:
         """Runs a step on the actual values. It fails only if the archive lacks writes, which shows later."""
         if step.is_whole:
+            self._partners_in(step)
             self._actual.run(step.database, step.argv)
         else:
             self._run_partial(step)
@@ -305,8 +348,9 @@ class Replay:
             )
             if not (is_overwrite and self._dependents is Dependents.KEEP):
                 self._depends(row, step.name)
+        is_single = sum(step.name != RULE for step in steps) == 1
         for step in steps:
-            self._repeat(step, may_discard=len(steps) == 1 and not self._lacks_keys)
+            self._repeat(step, may_discard=is_single and not self._lacks_keys)
 
     def _overwritten(self, step: _Step) -> Iterator[Row]:
         """Yields the keys in which the step overwrites something that the bad writes have changed."""
@@ -316,18 +360,20 @@ class Replay:
             if not row.differs or use == "RO" or (use == "RW" and step.name in dependence.RENAMES):
                 continue
             if dependence.has_parts(step.name, step.argv):
-                if not dependence.has_same_part(self._actual, self._wanted, step.database, step.argv):
+                if not dependence.has_same_part(self._actual, self._wanted, row.database, row.key, step.argv):
                     yield row
             elif row.reason.endswith("...") or not self._keys.is_settled(row):
                 yield row
 
     def _repeat(self, step: _Step, *, may_discard: bool) -> None:
-        """Runs a good step on both values."""
-        rows = step.rows
-        if not (step.is_whole and any(row.differs for row in rows)):
+        """Runs a good step on both values. The wanted values' own rules have written their buckets."""
+        partners = self._partners_in(step)
+        rows = step.rows + partners
+        if step.name == RULE or not (step.is_whole and any(row.differs for row in rows)):
             self._run_shared(step)
             return
-        sources = [row for row, use in zip(rows, step.uses, strict=True) if row.differs and use != "OW"]
+        sources = [row for row, use in zip(step.rows, step.uses, strict=True) if row.differs and use != "OW"]
+        sources += partners
         if not (sources or dependence.keeps_expiry(self._actual, step.database, step.argv)):
             self._run_shared(step)
             for row in rows:

@@ -18,14 +18,14 @@ from starling.tools.lib.archives.catalog import Catalog, show_time
 from starling.tools.lib.archives.download import BASE, STREAM, download_chosen
 from starling.tools.lib.archives.points import Point, ShardPoint, Share, choose_shares
 from starling.tools.lib.archives.replay import left_to_sources
-from starling.tools.lib.archives.writes import OF_ALL_KEYS, Command, StreamParser, only_key
+from starling.tools.lib.archives.writes import OF_ALL_KEYS, Command, StreamParser, only_key, uses_links
 from starling.tools.lib.console.output import out
 from starling.tools.lib.console.stages import Stage
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.files.temporary import temporary_space
 from starling.tools.lib.nodes.slots import ALL_SLOTS
 from starling.tools.lib.nodes.spread import slot_in
-from starling.tools.undo.dependence import linked_keys, split, unknown_result, used_keys
+from starling.tools.undo.dependence import follows_links, linked_keys, split, unknown_result, used_keys
 from starling.tools.undo.groups import Groups
 from starling.tools.undo.indexes import Indexes
 from starling.tools.undo.local_server import LocalServer
@@ -92,7 +92,7 @@ class Start:
                 database, name, argv = command
                 if at := only_key(name):
                     # Most commands take this way, so it does no more than it must.
-                    if (database, argv[at]) in recent and name != b"MOVE":
+                    if (database, argv[at]) in recent and name != b"MOVE" and not uses_links(name):
                         run(database, argv)
                     elif is_needed(argv[at]):
                         _apply(keys, is_needed, database, argv)
@@ -147,6 +147,8 @@ def _apply(keys: Workspace, is_needed: Callable[[bytes], bool], database: int, w
             for index, key, use in used:
                 row = keys.open(index, key)
                 row.reason = row.reason or unknown_result(argv, use)
+                for partner in filter(is_needed, keys.links(row)) if follows_links(argv) else ():
+                    keys.open(index, partner)
             keys.actual.run(database, argv)
 
 

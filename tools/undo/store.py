@@ -25,7 +25,7 @@ type Reference = bytes | None
 """Where a value is in the file, with its other fields. None stands for a missing key."""
 type Covers = Callable[[int, bytes], bool]
 
-_REFERENCE = Struct("<qqqq?")
+_REFERENCE = Struct("<qqqq??")
 _CACHE_BYTES = 48 << 20
 _ROWS_PER_QUERY = 4000
 _COLUMNS = "id, db, key, slot, actual, wanted, is_affected, differs, is_tried, outcome, reason, skipped"
@@ -92,6 +92,10 @@ def expiry_and_weight(reference: bytes) -> tuple[int, int]:
     return _REFERENCE.unpack(reference)[2:4]
 
 
+def has_links(reference: Reference) -> bool:
+    return reference is not None and bool(reference[-1])
+
+
 class KeyStore:
     """All methods raise sqlite3.Error or AdminError if the disk is full."""
 
@@ -120,7 +124,7 @@ class KeyStore:
     def read(self, reference: Reference) -> Value | None:
         if reference is None:
             return None
-        start, size, expire_ms, weight, is_string = _REFERENCE.unpack(reference)
+        start, size, *fields = _REFERENCE.unpack(reference)
         if start + size > self._flushed:
             with temporary_space("the values"):
                 self._file.flush()
@@ -128,7 +132,7 @@ class KeyStore:
         data = os.pread(self._file.fileno(), size, start)
         while len(data) < size:  # One read returns at most 2 GB.
             data += os.pread(self._file.fileno(), size - len(data), start + len(data))
-        return Value(data, expire_ms, weight, is_string)
+        return Value(data, *fields)
 
     def add(self, keys: Iterable[tuple[int, bytes, int, Value | None]]) -> None:
         """Takes the database, name, slot and value of keys. It keeps the rows that it has."""
@@ -171,6 +175,9 @@ class KeyStore:
     def pending(self) -> Iterator[Row]:
         """Yields the rows whose values may differ, and that are no conflict by themselves."""
         return self._rows(_PENDING)
+
+    def pending_with_links(self) -> Iterator[Row]:
+        return self._rows(f"{_PENDING} AND substr(wanted, -1) = x'01'")
 
     def listed(self) -> Iterator[Row]:
         return self._rows("(is_affected OR differs)")

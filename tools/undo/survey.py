@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Iterable
 from functools import partial
 
 from starling.protocol.keyslot import key_slot
@@ -59,7 +60,12 @@ class Survey:
                 stage.detail = partial(show_progress, point)
                 if point.time_ms > last_ms and not self.counts:
                     break
-        self.linked = self._links.around(filter(self.is_needed, self._links))
+        self.linked: set[bytes] = set()
+        self.link(filter(self.is_needed, self._links))
+
+    def link(self, keys: Iterable[bytes]) -> None:
+        """Makes these keys needed, with all that commands connect with them."""
+        self.linked |= self._links.around(keys)
         self._keys |= self.linked
 
     @property

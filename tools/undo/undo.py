@@ -87,17 +87,7 @@ class Undo:
                     f"There is nothing to undo: no write {times} fits. `starling archive log` shows them all."
                 )
                 return
-            start = Start(catalog, survey, stack.enter_context(closing(KeyStore())))
-            self._keys, self._replay = (
-                start.workspace,
-                Replay(options.naming, survey, start, options.dependents),
-            )
-            follower = stack.enter_context(
-                closing(Follower(self._location, self._target, self._nodes.access, self._replay, start.point))
-            )
-            with Stage(out, "replaying") as stage:
-                stage.detail = lambda: show_progress(follower.point)
-                follower.read_archive()
+            start, follower = self._replay_archive(catalog, survey, stack)
             totals, requests = self._list(), self._dropped_indexes(start)
             count = self._announce(totals, requests)
             if not (count or requests):
@@ -158,7 +148,26 @@ class Undo:
             say(f"The bad writes, {times}: {first_few(kinds, _SHOWN)}.")
         return survey
 
+    def _replay_archive(self, catalog: Catalog, survey: Survey, stack: ExitStack) -> tuple[Start, Follower]:
+        """Only the values show which keys compaction rules link, so it starts again if it lacks any."""
+        options, access = self._options, self._nodes.access
+        while True:
+            with ExitStack() as attempt:
+                start = Start(catalog, survey, attempt.enter_context(closing(KeyStore())))
+                self._keys = start.workspace
+                self._replay = replay = Replay(options.naming, survey, start, options.dependents)
+                follower = Follower(self._location, self._target, access, replay, start.point)
+                attempt.callback(follower.close)
+                _read_archive(follower)
+                replay.join_partners()
+                if not replay.lacking:
+                    stack.push(attempt.pop_all())
+                    return start, follower
+            say(f"Reading again, with {counted(len(replay.lacking), 'more key')} of compaction rules.")
+            survey.link(replay.lacking)
+
     def _plan(self) -> Plan:
+        self._replay.join_partners()
         self._keys.save()
         return Plan(self._keys.store, self._replay.together, self._options.naming, self._target.now_ms())
 
@@ -225,6 +234,12 @@ class Undo:
             say(f"Created {counted(count, 'search index', 'search indexes')}.")
             with suppress(AdminError):  # The builds end without the tool.
                 await_builds(self._target.primaries, _BUILD_S)
+
+
+def _read_archive(follower: Follower) -> None:
+    with Stage(out, "replaying") as stage:
+        stage.detail = lambda: show_progress(follower.point)
+        follower.read_archive()
 
 
 def _explain_conflicts(totals: Totals) -> None:

@@ -23,6 +23,7 @@ class Value(NamedTuple):
     expire_ms: int
     weight: int
     is_string: bool = False
+    has_links: bool = False
 
     def record(self) -> Record:
         return self.data if self.is_string else parse_payload(self.data, checksum=False)

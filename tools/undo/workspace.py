@@ -45,6 +45,11 @@ class Workspace:
         self._changed[row.id] = self.recent[database, key] = row
         return row
 
+    def links(self, row: Row) -> list[bytes]:
+        """Returns the keys that either value of a loaded key names."""
+        name = row.database, row.key
+        return [*dict.fromkeys(self.actual.links(*name) + self.wanted.links(*name))]
+
     def diverge(self, row: Row) -> None:
         """Gives a key a wanted value of its own, before a write that the two values do not share."""
         if not row.differs:

@@ -36,6 +36,21 @@ WRITES = {
     "stream": ["XADD K * f V", "XGROUP CREATE K g 0 MKSTREAM", "XREADGROUP GROUP g V COUNT 1 STREAMS K >"],
     "json": ["JSON.SET K $ [N]", "JSON.ARRAPPEND K $ N"],
     "bloom": ["BF.ADD K V"],
+    "series": [
+        "TS.ADD K N N ON_DUPLICATE SUM",
+        "TS.INCRBY K N TIMESTAMP 9",
+        "TS.MADD K N 1 L N 2",
+        "TS.DEL K N 9",
+    ],
+    "rules": [
+        "TS.ADD K N N ON_DUPLICATE LAST",
+        "TS.CREATE L; TS.CREATERULE K L AGGREGATION avg 2; TS.MADD K N 1 K 9 2",
+    ],
+    "array": ["ARSET K N V", "ARINSERT K V", "ARRING K 3 V", "ARDEL K N", "ARSET K 0 MANY"],
+    "cuckoo": ["CF.ADD K V", "CF.DEL K V"],
+    "cms": ["CMS.INITBYDIM K 9 2; CMS.INCRBY K V N", "CMS.MERGE K 1 L"],
+    "topk": ["TOPK.RESERVE K 2 2 2 0.9; TOPK.ADD K V N"],
+    "tdigest": ["TDIGEST.CREATE K; TDIGEST.ADD K N", "TDIGEST.MERGE K 1 L"],
     "suggestions": ["FT.SUGADD K V 1"],
 }
 ON_ANY = ["DEL K", "PEXPIREAT K T", "PERSIST K", "RENAME K L", "COPY K L REPLACE"]
@@ -84,9 +99,11 @@ class Data:
                 "D": [pick(self.databases)],
                 "MANY": [self.random.randbytes(500) for _ in range(1200 * ("MANY" in template))],
             }
-            with suppress(redis.ResponseError):
-                argv = [arg for each in template.split() for arg in values.get(each, [each])]
-                self.call(pick(self.databases), tag, *argv)
+            database = pick(self.databases)
+            for request in template.split(";"):
+                with suppress(redis.ResponseError):
+                    argv = [arg for each in request.split() for arg in values.get(each, [each])]
+                    self.call(database, tag, *argv)
 
     def rewrite(self, count):
         """Returns the keys. Some end up as they were, which only the archive's stream can show."""
@@ -116,7 +133,7 @@ class Data:
 
 
 def check(archive, data, starling, tmp_path, within, afterwards):
-    data.write(400)
+    data.write(700)
     start, before = archive.mark(), data.read()
     data.write(100)
     within()

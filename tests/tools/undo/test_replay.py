@@ -62,6 +62,7 @@ def replayed(store, before, bad, later, dependents=Dependents.CONFLICT, **naming
         offset += len(data)
         local.written.clear()
         local.now_ms += STEP_MS
+    replay.join_partners()
     keys.save()
     values, plan = live_values(local), Plan(store, replay.together, naming, local.now_ms)
     for row in store.all():
@@ -88,6 +89,7 @@ def _room(request, monkeypatch):
 TRANSFER = "MULTI; DECRBY a 40; INCRBY b 40; EXEC"
 FAR = 4_000_000_000_000
 ITEMS = "[1,2]"
+COUNTS = "CMS.INITBYDIM a 9 2; CMS.INITBYDIM b 9 2"
 
 
 def undone(number, pair):
@@ -137,6 +139,28 @@ def undone(number, pair):
         ("SET k 1", f"PEXPIREAT k {FAR}", f"SET k 2 PXAT {FAR}", "SET k 2"),
         ("XADD x 1-1 f v", "DEL x", "XADD x MINID ~ 0 5-1 f v", "XADD x 1-1 f v; XADD x 5-1 f v"),
         ("XADD x 1-1 f v", "DEL x", "XADD x MAXLEN 1 5-1 f v", "XADD x 5-1 f v"),
+        (
+            "TS.ADD t 1 5",
+            "TS.INCRBY t 99 TIMESTAMP 1",
+            "TS.DECRBY t 2 TIMESTAMP 3",
+            "TS.ADD t 1 5; TS.ADD t 3 3",
+        ),
+        ("TS.ADD t 1 5", "TS.ADD t 2 9", "TS.MADD t 3 1 t 4 1; TS.DEL t 3 3", "TS.ADD t 1 5; TS.ADD t 4 1"),
+        ("TS.ADD t 1 5", "DEL t", "TS.ADD t 2 6", "TS.ADD t 1 5; TS.ADD t 2 6"),
+        ("TS.ADD t 1 5", "TS.ADD t 2 9", "TS.ALTER t LABELS a b", "TS.ADD t 1 5 LABELS a b"),
+        ("ARSET r 0 a b c", "ARSET r 0 x", "ARSET r 1 d e; ARMSET r 5 f; ARDEL r 2", "ARMSET r 0 a 1 d 5 f"),
+        ("ARSET r 0 a b c d", "ARDEL r 1", "ARDELRANGE r 0 0 9 3", "ARSET r 1 b c"),
+        ("ARINSERT r a", "ARINSERT r x", "ARINSERT r b; ARRING r 2 c", "ARRING r 2 a b c"),
+        ("ARINSERT r a", "ARSET r 3 x", "ARSEEK r 7", "ARINSERT r a; ARSEEK r 7"),
+        ("CF.ADD c a", "CF.ADD c x", "CF.INSERT c ITEMS b; CF.DEL c a", "CF.INSERT c ITEMS a b; CF.DEL c a"),
+        ("TOPK.RESERVE k 2", "TOPK.ADD k x", "TOPK.INCRBY k a 3", "TOPK.RESERVE k 2; TOPK.INCRBY k a 3"),
+        *(
+            (before, bad, later, f"{before}; {later}")
+            for before, bad, later in (
+                (COUNTS, "CMS.INCRBY a x 9", "CMS.INCRBY a y 1; CMS.MERGE b 1 a; CMS.MERGE b 2 a b"),
+                ("TDIGEST.CREATE a", "TDIGEST.ADD a 99", "TDIGEST.ADD a 1; TDIGEST.MERGE b 1 a"),
+            )
+        ),
     ],
 )
 def test_later_writes_survive(before, bad, later, expected):
@@ -170,6 +194,20 @@ def test_later_writes_survive(before, bad, later, expected):
         ("SET w 100", "SET w 1e20", "INCRBYFLOAT w -3", "w", None, "SET w 100"),
         ("MSET a 1 b 2", "INCR a; DEL b", "RENAMENX a b", "ab", None, "MSET a 1 b 2"),
         ("HSET h a 1", f"HPEXPIREAT h {FAR} FIELDS 1 a", "HSET h a 2", "h", "HSET h a 2", "HSET h a 1"),
+        ("TS.CREATE t", "TS.ADD t 1 9", "TS.ADD t 1 2 ON_DUPLICATE MIN", "t", "TS.ADD t 1 2", "TS.CREATE t"),
+        ("TS.ADD t 1 1", "TS.ADD t 2 9", "TS.DEL t - +", "t", "TS.CREATE t", "TS.ADD t 1 1"),
+        ("TS.ADD t 1 1", "TS.DEL t 1 1", "TS.MADD t 1 2", "t", None, "TS.ADD t 1 1"),
+        (
+            "TS.CREATE t",
+            "TS.ALTER t RETENTION 1",
+            "TS.ALTER t RETENTION 2",
+            "t",
+            "TS.CREATE t RETENTION 2",
+            "TS.CREATE t",
+        ),
+        ("ARSET r 0 a", "ARSET r 1 x", "ARSET r 0 b c", "r", "ARSET r 0 b c", "ARSET r 0 a"),
+        ("ARSET r 0 a b", "ARSET r 5 x", "ARDELRANGE r 0 0 4 6", "r", "ARSET r 1 b", "ARSET r 0 a b"),
+        (COUNTS, "DEL a", "CMS.INITBYDIM a 9 2", "a", None, COUNTS),
     ],
 )
 def test_a_dependent_write_makes_all_keys_of_the_bad_one_conflicts(
