@@ -209,6 +209,11 @@ class Restore:
             raise AdminError(f"the target cannot hold {counted(survey.unfit.count, 'key')}: {survey.unfit}")
         if survey.split_rules.count:
             say(f"warning: {survey.describe_split_rules()}")
+        if survey.half_rules.count:
+            say(
+                f"warning: --match leaves out the other end of a compaction rule of {survey.half_rules}, "
+                "so the buckets may not fit the samples. Match both keys, or use `starling undo`"
+            )
         if survey.superseded and not options.replace:
             raise AdminError(
                 f"the files have {counted(survey.superseded, 'duplicate key')}, such as "

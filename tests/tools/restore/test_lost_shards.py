@@ -31,6 +31,7 @@ SLOTS = range(5361, 5461)
 """What is left of the shard that gets lost, so that its slots are reassigned quickly."""
 KEYS = [key for key in (b"key%d" % number for number in range(20_000)) if key_slot(key) in SLOTS]
 LARGE = b"{%s}large" % KEYS[0]
+SOURCE, SUMS = (b"{%s}%s" % (KEYS[0], each) for each in (b"source", b"sums"))
 DATA = {key: key for key in KEYS} | {LARGE: bytes(3 << 20)}
 
 
@@ -100,6 +101,10 @@ def test_an_archive_brings_a_shard_back_despite_an_interruption_and_a_failover(
             until("the failover", lambda: receiver.admin.call("ROLE")[0] != b"master")
 
         with archiving(where, archive):
+            shard_admin = cluster.primary_of(KEYS[0]).admin
+            shard_admin.call_all([("TS.CREATE", SOURCE), ("TS.CREATE", SUMS)])
+            shard_admin.call("TS.CREATERULE", SOURCE, SUMS, "AGGREGATION", "sum", 10)
+            shard_admin.call("TS.MADD", SOURCE, 1, 1, SOURCE, 11, 2)
             refusal = starling(*restore, code=1)
             assert "no shard is lost" in refusal
             assert f"{archive} --at TIME --slots RANGES --skip-existing" in refusal
@@ -117,8 +122,12 @@ def test_an_archive_brings_a_shard_back_despite_an_interruption_and_a_failover(
                 assert "can be run again" in starling(*restore, code=130)
                 before(monkeypatch, Passes, "write", fail_over)
                 output = starling(*restore)
-            assert f"Restored and verified {len(DATA)} keys" in output and output.count("replaying") <= 1
+            assert f"Restored and verified {len(DATA) + 2} keys" in output
+            assert len({*re.findall(r"replaying \S+", output)}) <= 1
             until("the keys", lambda: held(others) == DATA)
+            with cluster.client(successor) as client:
+                client.execute_command("TS.MADD", SOURCE, 12, 4, SOURCE, 21, 8)
+                assert [float(value) for _, value in client.ts().range(SUMS, "-", "+")] == [1, 6]
             await_point(archive, stale=())
         with Server() as copy:
             assert "warning" not in starling("restore", at(copy.port), archive, "--yes")

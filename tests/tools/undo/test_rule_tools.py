@@ -79,9 +79,14 @@ def test_restore_brings_back_rules_and_open_buckets(archived, starling):
         at, expected = server.mark(), series(client)
         place = server.running.place
 
-        starling("restore", f"127.0.0.1:{target.port}", place, "--at", at_first, "--yes")
+        assert "warning" not in starling(
+            "restore", f"127.0.0.1:{target.port}", place, "--at", at_first, "--yes"
+        )
         assert series(target.client()) == first
         client.flushall()
         for pattern in ("*:s", "*:[dex]"):
-            starling("restore", f"127.0.0.1:{source.port}", place, "--at", at, "--match", pattern, "--yes")
+            output = starling(
+                "restore", f"127.0.0.1:{source.port}", place, "--at", at, "--match", pattern, "--yes"
+            )
+            assert "leaves out the other end of a compaction rule" in output
         assert series(client) == expected

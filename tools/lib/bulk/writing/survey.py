@@ -12,7 +12,7 @@ from starling.protocol.rdb.file_records import KeyRecord
 from starling.protocol.rdb.records import HashRecord, ListRecord, Record, StreamRecord
 from starling.protocol.slot_records import DatabaseKey
 from starling.tools.lib.bulk.indexes.definitions import Requests
-from starling.tools.lib.bulk.reading.inputs import InputFile, Inputs, Key
+from starling.tools.lib.bulk.reading.inputs import InputFile, Inputs, Key, any_matcher
 from starling.tools.lib.bulk.reading.large_key import LargeKey
 from starling.tools.lib.bulk.reading.rdb_file import UnreadableFileError
 from starling.tools.lib.bulk.writing import values
@@ -64,6 +64,9 @@ class Survey:
         """The keys that Starling can read, but that this target cannot hold."""
         self.split_rules = Findings()
         """The time series of spread databases whose compaction rules lead to another slot."""
+        self.half_rules = Findings()
+        """The time series whose compaction rules lead to or from a key that the patterns leave out."""
+        self._matches = any_matcher(inputs.patterns)
         self._inputs = inputs
         self._target = target
         self._duplicates: Duplicates | None = None
@@ -200,6 +203,8 @@ class Survey:
         slots = {key_slot(each) for each in (key.key, *(rule.destination for rule in series.root.rules))}
         if len(slots) > 1 and database in self._target.spread:
             self.split_rules.add(key.database, key.key)
+        if not all(map(self._matches, series.linked_keys())):
+            self.half_rules.add(key.database, key.key)
 
     def describe_split_rules(self) -> str:
         return (
