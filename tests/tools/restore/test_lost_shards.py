@@ -75,6 +75,18 @@ def held(nodes):
     return found
 
 
+def add_rule(admin):
+    admin.call_all([("TS.CREATE", SOURCE), ("TS.CREATE", SUMS)])
+    admin.call("TS.CREATERULE", SOURCE, SUMS, "AGGREGATION", "sum", 10)
+    admin.call("TS.MADD", SOURCE, 1, 1, SOURCE, 11, 2)
+
+
+def assert_rule_continues(cluster, entry):
+    with cluster.client(entry) as client:
+        client.execute_command("TS.MADD", SOURCE, 12, 4, SOURCE, 21, 8)
+        assert [float(value) for _, value in client.ts().range(SUMS, "-", "+")] == [1, 6]
+
+
 def interrupt():
     raise KeyboardInterrupt
 
@@ -101,10 +113,7 @@ def test_an_archive_brings_a_shard_back_despite_an_interruption_and_a_failover(
             until("the failover", lambda: receiver.admin.call("ROLE")[0] != b"master")
 
         with archiving(where, archive):
-            shard_admin = cluster.primary_of(KEYS[0]).admin
-            shard_admin.call_all([("TS.CREATE", SOURCE), ("TS.CREATE", SUMS)])
-            shard_admin.call("TS.CREATERULE", SOURCE, SUMS, "AGGREGATION", "sum", 10)
-            shard_admin.call("TS.MADD", SOURCE, 1, 1, SOURCE, 11, 2)
+            add_rule(cluster.primary_of(SOURCE).admin)
             refusal = starling(*restore, code=1)
             assert "no shard is lost" in refusal
             assert f"{archive} --at TIME --slots RANGES --skip-existing" in refusal
@@ -125,9 +134,7 @@ def test_an_archive_brings_a_shard_back_despite_an_interruption_and_a_failover(
             assert f"Restored and verified {len(DATA) + 2} keys" in output
             assert len({*re.findall(r"replaying \S+", output)}) <= 1
             until("the keys", lambda: held(others) == DATA)
-            with cluster.client(successor) as client:
-                client.execute_command("TS.MADD", SOURCE, 12, 4, SOURCE, 21, 8)
-                assert [float(value) for _, value in client.ts().range(SUMS, "-", "+")] == [1, 6]
+            assert_rule_continues(cluster, successor)
             await_point(archive, stale=())
         with Server() as copy:
             assert "warning" not in starling("restore", at(copy.port), archive, "--yes")

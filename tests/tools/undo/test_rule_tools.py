@@ -6,7 +6,7 @@ import shlex
 import pytest
 
 from starling.testing import Server
-from tests.tools.undo.test_rules import CASES, RULES
+from tests.tools.undo.rule_cases import CASES, RULES
 
 pytestmark = pytest.mark.e2e
 
