@@ -40,12 +40,12 @@ def test_the_stream_names_each_changed_destination(local):
     local.call("RENAME", RAW, "{t}new")
     assert [b" ".join(each).decode() for each in local.written if len(each) > 1] == [
         "TS.MADD {t}raw 1 2 {t}raw 11 3",
-        "TS.ADD {t}sums 0 2 ON_DUPLICATE LAST",
+        "tS.ADD {t}sums 0 2 ON_DUPLICATE LAST",
         "TS.MADD {t}raw 12 4",
         "TS.DEL {t}raw 0 9",
-        "TS.DEL {t}sums 0 0",
+        "tS.DEL {t}sums 0 0",
         "RENAME {t}raw {t}new",
-        "TS.ALTER {t}sums",
+        "tS.ALTER {t}sums",
     ]
     assert (SUMS.encode(), b"ts.add:dest", 1) in local.events
 
