@@ -13,7 +13,7 @@ from functools import lru_cache
 from typing import TypeAlias
 
 from starling.cluster.spec.errors import CommandError
-from starling.cluster.store.json.patterns import searcher
+from starling.cluster.store.json.patterns import refused, searcher
 
 _SIZE_MAX = 16_384
 """The atoms of a request after all counts are expanded. Compiling and matching take time in proportion."""
@@ -55,6 +55,8 @@ def compile_expressions(
         if total > _SIZE_MAX or depth > _DEPTH_MAX:
             raise _too_complex()
         searches[pattern] = searcher(text.encode())
+        if searches[pattern] is refused:  # Classes with many ranges can exceed the engine's memory limit.
+            raise _too_complex()
     return searches
 
 

@@ -41,4 +41,9 @@ def _compiled(pattern: bytes) -> Callable[[bytes], bool]:
         schema = {"type": "str", "pattern": pattern.decode(), "regex_engine": "rust-regex"}
         return SchemaValidator(schema).isinstance_python
     except SchemaError:
-        return lambda _: False
+        return refused
+
+
+def refused(_text: bytes) -> bool:
+    """The test of a pattern that is invalid, or too large for the library."""
+    return False

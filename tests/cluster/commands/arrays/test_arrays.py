@@ -86,6 +86,7 @@ def test_regular_expressions_take_linear_time_and_see_all_bytes():
         (lambda n: "a" + "{1}" * n, (10, 90, 97, 98, 600)),
         (lambda n: "(?i)" * n + "a", (10, 48, 500)),
         (lambda n: f"a|(.{{255}}){{{n}}}", (2, 64, 255)),
+        (lambda n: f"a|([^acegikmoqsuwyACEGIKMOQSUWY02468]{{255}}){{{n}}}", (2, 64, 255)),
     ],
 )
 def test_a_complex_expression_matches_or_is_refused(pattern, sizes):
