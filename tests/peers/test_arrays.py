@@ -62,3 +62,19 @@ def test_a_server_without_arrays_is_refused(older: str, launch: Launch, native: 
     assert peer.run("MGET kept later") == b"*2\r\n$1\r\n1\r\n$-1\r\n"
     native.run("DEL a")
     until("the full sync", lambda: peer.do("GET", "later") == b"$1\r\n1\r\n")
+
+
+def test_a_server_without_arrays_is_still_refused_after_a_restart_from_the_aof(launch: Launch) -> None:
+    native, peer = launch(STARLING, "--appendonly", "yes"), launch("redis-7.4")
+    native.run("SET kept 1")
+    peer.replicate(native)
+    native.run("MULTI", "ARSET a 0 x", "SET later 1", "EXEC")
+    native.wait_for_log("it does not support the type array")
+    native.shutdown()
+    native.start()
+
+    def is_refused() -> bool:
+        return "cannot be synced" in native.log.rpartition("Ready to accept")[2]
+
+    until("the replica's return", lambda: is_refused() or "unknown command" in peer.log)
+    assert is_refused()

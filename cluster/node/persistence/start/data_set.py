@@ -29,6 +29,7 @@ from starling.protocol.data_state import DataState
 from starling.protocol.history import NO_TOKEN, TOKEN_FIELD, Offer
 from starling.protocol.position import AUX_FIELD, Position, Relation, parse_position, relation
 from starling.protocol.rdb.errors import CorruptFile
+from starling.protocol.value_types import DECLARED, KNOWN
 from starling.protocol.values import component
 
 ID_CHARACTERS = 40
@@ -287,7 +288,11 @@ class DataSet:
         if server.replication.unpropagated_changes:  # A command has failed in the replay.
             return False
         history = Position(checkpoint.history.id, offset, checkpoint.history.ancestors)
-        server.replication.formats.newer_format_offset = offset if checkpoint.has_field_expiry else 0
+        formats = server.replication.formats
+        formats.newer_format_offset = offset if checkpoint.has_field_expiry else 0
+        # The checkpoint does not say which format it means, so any type that the replay has loaded counts.
+        for name in (each.name for each in DECLARED.values() if each.own_format):
+            formats.version_offsets[KNOWN[name].rdb_since] = formats.newer_format_offset
         return self._resume(
             Offer(history, last.data_offset, checkpoint.token, is_from_aof=True), last.database
         )
