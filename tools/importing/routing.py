@@ -182,7 +182,7 @@ def _split(name: bytes, argv: list[bytes], keys: list[bytes]) -> list[list[bytes
     if name == b"msetex":
         options = [each for each in argv[2 + 2 * len(keys) :] if each.lower() not in (b"nx", b"xx")]
         return [[b"SET", key, value, *options] for key, value in zip(keys, argv[3::2], strict=False)]
-    if name == b"json.mset":
+    if name in (b"json.mset", b"ts.madd"):
         # A key's paths stay together, because they all refer to the document as it was before the command.
         by_key = {key: [argv[0]] for key in keys}
         for at in range(1, len(argv), 3):

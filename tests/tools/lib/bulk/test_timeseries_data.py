@@ -101,13 +101,14 @@ def test_slot_moves_lose_no_bucket_of_a_series_that_is_being_written(tmp_path, s
         starling("check", address, "--data")
 
 
-@pytest.mark.modules
-def test_import(launch, tmp_path, starling, before):  # noqa: F811
-    source, wanted = launch_with_module(launch, MODULE, config=""), {}
+@pytest.mark.parametrize("kind", [STARLING, pytest.param(MODULE, marks=pytest.mark.modules)])
+def test_import(kind, launch, tmp_path, starling, before):  # noqa: F811
+    source, wanted = launch_with_module(launch, kind, config=""), {}
     fill(source)
 
     def write():
-        source.run(f"TS.ADD {LARGE} 80000 1", "TS.MADD plain 3 4 plain 4 5", "TS.INCRBY empty 6 TIMESTAMP 5")
+        source.run(f"TS.ADD {LARGE} 80000 1", "TS.INCRBY empty 6 TIMESTAMP 5")
+        source.run(f"TS.MADD plain 3 4 {LARGE} 81000 2 empty 9 1 plain 4 5")
         wanted.update(content(source))
 
     with Cluster(tmp_path / "target", replicas=0, **OPTIONS) as cluster:
