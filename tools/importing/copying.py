@@ -7,10 +7,12 @@ import re
 import time
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import closing
-from typing import NamedTuple
+from functools import partial
+from typing import Any, NamedTuple
 
 from rich.filesize import decimal
 
+from starling.protocol.keyslot import key_slot
 from starling.protocol.rdb.errors import UnsupportedKey, quote_key
 from starling.protocol.search_definitions import REDIS_MODULE_TYPE
 from starling.tools.importing.chunked_filters import ChunkedFilters
@@ -232,9 +234,17 @@ class Copy:
             router.apply(counters.due(end.offset))
             with self._blame():
                 counters.read()
+            counters.drop_known(partial(self._ask_target, writers))
             if is_last:
                 self._filters.require_whole()
                 router.apply(counters.due(math.inf))
+
+    def _ask_target(self, writers: Writers, database: int, requests: list[tuple[bytes, ...]]) -> list[Any]:
+        """Takes a database of the source, and requests with one key each."""
+        if self._database not in (None, database):
+            return [None] * len(requests)
+        slots = [key_slot(each[1]) for each in requests]
+        return writers.start(database if self._database is None else 0, slots, requests)()
 
     def catch_up(self, drain: Callable[[], object]) -> None:
         """Calls `drain` until that takes only a moment."""

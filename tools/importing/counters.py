@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import time
 from collections import deque
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import closing
 from itertools import groupby
 from typing import Any, NamedTuple
@@ -111,6 +111,20 @@ class Counters:
                     "the source replicates TS.INCRBY without its time. "
                     f"To read that, its user also needs the ACL rules `{RULES}`"
                 ) from error
+
+    def drop_known(self, ask_target: Callable[[int, list[tuple[bytes, ...]]], list[Any]]) -> None:
+        """Leaves out the samples that the target has. To repeat one would make a rule recompute its bucket,
+        without the samples that retention has dropped.
+        """
+        for database, group in groupby(self._readings, lambda each: each.name[0]):
+            readings = [*group]
+            replies = ask_target(
+                database, [(b"TS.RANGE", each.name[1], b"%d" % each.since_ms, b"+") for each in readings]
+            )
+            for reading, reply in zip(readings, replies, strict=True):
+                if isinstance(reply, list) and (samples := reading.samples.get(reading.name[1])):
+                    known = {timestamp: float(value) for timestamp, value in reply}
+                    samples[:] = [each for each in samples if known.get(each[0]) != float(each[1])]
 
 
 def _options_unless_timed(argv: list[bytes]) -> list[bytes] | None:

@@ -1,5 +1,6 @@
 """The stream here is that of RedisTimeSeries, which leaves out the time of an increment."""
 
+import math
 import time
 from types import SimpleNamespace
 
@@ -35,3 +36,24 @@ def test_increments_get_the_times_that_they_have_on_the_source(launch):
     run("TS.INCRBY hits 5 TIMESTAMP 4000000000000")
     for request in ("TS.RANGE hits - +", "TS.RANGE sums - +", "TS.RANGE new - +", "TS.QUERYINDEX a=b"):
         assert target.raw(*request.split()) == source.run(request) != b"*0\r\n"
+
+
+def test_a_rule_keeps_what_retention_has_dropped_from_its_open_bucket(launch):
+    source, target = launch(STARLING), Local()
+    feed = SimpleNamespace(address=("127.0.0.1", source.port), access=NO_AUTH, replication_id="a", offset=0)
+    counters = Counters(feed, time.monotonic() - 60)
+    for request in (
+        "TS.CREATE all",
+        "TS.CREATE hits RETENTION 100000",
+        "TS.CREATERULE hits all AGGREGATION count 9000000000000",
+        "TS.ADD hits 1 1",
+        f"TS.ADD hits {int(1000 * time.time()) - 1000} 2",
+    ):
+        assert source.run(request) == target.raw(*request.split())
+    source.run("TS.INCRBY hits 1")
+    list(counters.mended([(0, b"TS.INCRBY hits 1".split())]))
+    counters.read()
+    counters.drop_known(lambda _, requests: [target.call(*each) for each in requests])
+    for _, argv in counters.due(math.inf):
+        target.raw(*argv)
+    assert target.call("TS.GET", "all", "LATEST")[1] == b"3"
