@@ -131,10 +131,13 @@ def _options_unless_timed(argv: list[bytes]) -> list[bytes] | None:
     """Returns the options for a new series, or None if the command has its timestamp."""
     options = argv[3:]
     names = [each.upper() for each in options]
-    if b"TIMESTAMP" not in names[: names.index(b"LABELS") if b"LABELS" in names else None]:
+    if b"TIMESTAMP" not in names:
         return options
     at = names.index(b"TIMESTAMP")
-    return options[:at] + options[at + 2 :] if options[at + 1 : at + 2] == [b"*"] else None
+    if options[at + 1 : at + 2] != [b"*"]:
+        return None
+    # Among the labels, it is both the timestamp and a label.
+    return options if b"LABELS" in names[:at] else options[:at] + options[at + 2 :]
 
 
 def _read(source: Client, database: int, since: dict[bytes, int]) -> Iterator[Reading]:

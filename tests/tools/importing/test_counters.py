@@ -29,12 +29,16 @@ def test_increments_get_the_times_that_they_have_on_the_source(launch):
         *["TS.INCRBY hits 2 TIMESTAMP *", "TS.DECRBY hits 1"] * 20,
         "TS.INCRBY old 1 LABELS a b",
         "RENAME old new",
+        "TS.INCRBY early 1 LABELS c d TIMESTAMP 5",
     )
     assert target.call("TS.RANGE", "hits", "-", "+") == []
     counters.read()
     feed.offset = int(source.info("replication", "master_repl_offset")) + 1
     run("TS.INCRBY hits 5 TIMESTAMP 4000000000000")
-    for request in ("TS.RANGE hits - +", "TS.RANGE sums - +", "TS.RANGE new - +", "TS.QUERYINDEX a=b"):
+    for request in (
+        *(f"TS.RANGE {key} - +" for key in ("hits", "sums", "new", "early")),
+        "TS.QUERYINDEX a=b",
+    ):
         assert target.raw(*request.split()) == source.run(request) != b"*0\r\n"
 
 
