@@ -17,10 +17,10 @@ WALL_CLOCK_READERS = (
     *("store/", "commands/expirations", "commands/hashes/", "commands/keys/", "commands/streams/"),
     *("engine/cron", "engine/eviction", "server/context", "server/ttl_samples"),
     *("node/migration/keys/migrate", "search/index", "search/snapshot"),
-    *("search/catalog", "search/aggregation/replies"),
+    *("search/catalog", "search/aggregation/replies", "commands/timeseries/writes"),
     # Timestamps in replies, logs and files
     *("commands/server/", "engine/executor", "server/acl_errors", "server/aof_buffer", "server/server"),
-    *("node/core/host", "node/migration/atomic/", "node/persistence/", "node/shared/"),
+    *("node/core/host", "node/migration/atomic/", "node/persistence/", "node/shared/", "server/hot_keys"),
     *("node/replication/sync_receiver", "node/runtime/log", "node/os/tls_trials"),
     *("server/index_definitions", "node/replication/archive_points", "engine/wait_reports"),
     # Noticing that the machine was suspended

@@ -13,7 +13,10 @@ WEIGHTS = {
     "DELETERULE": 1, "GET": 5, "INFO": 4, "RANGE": 15, "REVRANGE": 8,
 }  # fmt: skip
 AGGREGATORS = "avg sum min max range count first last std.p std.s var.p var.s twa"
-FILL = "TS.ADD <key> 1000 1.5 DUPLICATE_POLICY LAST LABELS kind filled"
+FILL = (
+    "TS.ADD <key> 1000 1.5 DUPLICATE_POLICY LAST LABELS kind filled; TS.CREATE <key>;"
+    " TS.DELETERULE <key> <key>; TS.CREATERULE <key> <key> AGGREGATION avg 10"
+)
 _BAD_NUMBERS = "-1 x '' +1 01 9223372036854775808"
 _POLICIES = "BLOCK first LAST last MIN MAX SUM sum other"
 

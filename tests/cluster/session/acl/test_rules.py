@@ -80,7 +80,7 @@ def test_a_key_pattern_after_allkeys_is_rejected() -> None:
 
 def test_a_rule_for_an_absent_command_is_listed_and_allows_nothing() -> None:
     selector = empty_selector()
-    for rule in (b"+@TOPK", b"+ts.add", b"+vadd", b"-TS.ADD", b"+ts.x +@all", b"+ts.x)"):
+    for rule in (b"+TRIMSLOTS", b"+ts.new", b"+vadd", b"-TS.NEW", b"+ts.x +@all", b"+ts.x)"):
         apply(selector, rule)
-    assert selector_text(selector) == b"resetchannels -@all +@topk +vadd -ts.add"
+    assert selector_text(selector) == b"resetchannels -@all +trimslots +vadd -ts.new"
     assert not any(selector.permits(spec.name) for spec in every_command())
