@@ -18,7 +18,10 @@ _KEYS_MAX = 100_000
 KEY_LISTINGS = frozenset(("cluster|getkeysinslot", "cluster|countkeysinslot"))
 _NO_DATA, _LIBRARIES, _OWN_KEYS, _CALLS, _ANY_KEY = 0, 1, 2, 3, 4
 """What a command's reply can show. These are C constants in the compiled build."""
+_SERIES = 5
+"""Its own key, but with LATEST also the source of a compaction rule, which the request does not name."""
 _SCOPES = {
+    **dict.fromkeys(("ts.get", "ts.range", "ts.revrange"), _SERIES),
     **dict.fromkeys(("function|list", "function|dump"), _LIBRARIES),
     **dict.fromkeys(("exec", "eval", "eval_ro", "evalsha", "evalsha_ro"), _CALLS),
     # A function may be written in Python, and need no call.
@@ -132,7 +135,7 @@ class UnsafeWrites(WriteList):
         if entry.shows < 0:
             entry.shows = _scope_of(entry.spec)
         scope = entry.shows
-        if scope == _OWN_KEYS:
+        if scope == _OWN_KEYS or (scope == _SERIES and b"latest" not in [each.lower() for each in argv[2:]]):
             return self.of_keys(entry, argv)
         if scope == _CALLS:
             return calls

@@ -70,6 +70,20 @@ def test_reads_wait_for_unacknowledged_writes() -> None:
     assert reader.take(30) == b"$1\r\n2\r\n:1\r\n"
 
 
+@pytest.mark.parametrize(
+    "read", ["TS.GET {b}sums latest", "TS.RANGE {b}sums - + LATEST", "TS.MGET LATEST FILTER l=v"]
+)
+def test_a_read_of_an_open_bucket_waits_for_the_write_of_its_source(read: str) -> None:
+    cluster, (first, replica) = formed()
+    writer, reader = Raw(cluster, first), Raw(cluster, first)
+    writer.send("TS.CREATE b", "TS.CREATE {b}sums LABELS l v", "TS.CREATERULE b {b}sums AGGREGATION sum 10")
+    replica.world.pause()
+    writer.send("TS.ADD b 1 7")
+    assert reader.send("TS.GET {b}sums", read, wait_ms=100) == b"*0\r\n"
+    replica.world.resume()
+    assert reader.take(100).endswith(b":0\r\n+7\r\n")
+
+
 def test_a_read_asks_for_the_acks_of_a_writer_that_has_gone() -> None:
     cluster, (first, _) = formed()
     reader = Raw(cluster, first)
