@@ -194,8 +194,14 @@ def _recompute(
                 and (start == rule.start or _is_written(ctx, series, rule, start))
             ):
                 starts.add(start)
+    written: list[list[bytes]] = []
     for start in sorted(starts):
-        _recompute_bucket(ctx, series, rule, reader, start, commands)
+        _recompute_bucket(ctx, series, rule, reader, start, written)
+    # A later bucket may have put an earlier one beyond the retention, and a replica would fail to add that.
+    destination = _destination(ctx, series, rule) if len(written) > 1 else None
+    for command in written:
+        if destination is None or command[0] != RULE_ADD or int(command[2]) >= destination.oldest():
+            commands.append(command)  # noqa: PERF401 - a comprehension would not be typed
 
 
 def _recompute_bucket(

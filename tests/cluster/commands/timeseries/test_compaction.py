@@ -125,3 +125,11 @@ def test_creating_a_rule_needs_both_keys_and_writing_only_the_source(local):
     local.call("MULTI")
     assert local.raw("EXEC") == b"*-1\r\n"
     assert samples(local, SUMS) == [(0, 2)]
+
+
+def test_the_stream_leaves_out_a_bucket_that_the_same_write_puts_beyond_the_retention(local):
+    link(local, aggregator="twa")
+    local.call("TS.ALTER", SUMS, "RETENTION", 5)
+    add(local, RAW, [(1, 1), (41, 2), (21, 3)])
+    assert [time for time, _ in samples(local, SUMS)] == [20]
+    assert replayed(local.written).call("DEBUG", "DIGEST") == local.call("DEBUG", "DIGEST")
