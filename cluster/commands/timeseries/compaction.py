@@ -16,7 +16,7 @@ from starling.cluster.session.session import Kind
 from starling.cluster.spec.errors import CommandError
 from starling.cluster.spec.shard_limits import CROSS_SLOT
 from starling.cluster.store.timeseries import words
-from starling.cluster.store.timeseries.aggregators import Aggregate
+from starling.cluster.store.timeseries.aggregators import LAST, Aggregate
 from starling.cluster.store.timeseries.reader import Reader
 from starling.cluster.store.timeseries.rules import Rule
 from starling.cluster.store.timeseries.series import POLICIES, Series
@@ -114,10 +114,15 @@ def check_rules(ctx: Context, series: Series) -> None:
         linked_value(ctx, key, rule.destination)
 
 
-def compact_sample(ctx: Context, series: Series, time: int, value: float, is_new: bool) -> list[list[bytes]]:
-    """Takes a stored sample, which `is_new` if it is newer than all others. Returns what to propagate too."""
+def compact_sample(
+    ctx: Context, series: Series, time: int, value: float, old: bytearray | None
+) -> list[list[bytes]]:
+    """Takes a stored sample, and returns what to propagate too.
+
+    `old` is None if the sample is newer than all others. Otherwise it has the replaced row, if any.
+    """
     commands: list[list[bytes]] = []
-    row = bytearray()
+    row, is_new = bytearray(), old is None
     words.append_row(row, time, value)
     for rule in () if series.is_filling else series.rules:
         start = rule.start_of(time)
@@ -132,11 +137,21 @@ def compact_sample(ctx: Context, series: Series, time: int, value: float, is_new
             rule.aggregate.add(row, 0, 1)
         elif is_new and rule.start < 0:
             _open_first(ctx, series, rule, time, row, commands)
-        else:
+        elif old is None or start >= series.oldest() or not _keeps_cut_bucket(ctx, series, rule, time, old):
             _recompute(ctx, series, rule, time, time, commands)
         if ctx.server.tracking.is_used:  # A client may have cached a reply to LATEST.
             ctx.server.tracking.changed(rule.destination, ctx.session)
     return commands
+
+
+def _keeps_cut_bucket(ctx: Context, series: Series, rule: Rule, time: int, old: bytearray) -> bool:
+    """Handles a late sample, if it can, without recomputing a bucket whose first samples may be gone."""
+    start = rule.start_of(time)
+    if rule.aggregate.code == LAST:
+        return False
+    if start == rule.start:
+        return rule.revise(series.reader(), time, old)
+    return _is_written(ctx, series, rule, start)
 
 
 def _open_first(

@@ -27,7 +27,7 @@ cdef bint _is_plain(bytes text) except -1
 @cython.locals(time=cython.longlong)
 cdef long long _parse_time(Context ctx, bytes text) except -1
 cdef bint _is_ignored(Context ctx, Series series, long long time, double value, int policy) except -1
-@cython.locals(is_new=bint, commands=list)
+@cython.locals(is_late=bint, old=bytearray, commands=list)
 cdef list _store(Context ctx, Series series, long long time, double value, int policy, bytes event)
 cdef _propagate(Context ctx, list request, list commands)
 @cython.locals(value=double, time=cython.longlong, policy=int, series=Series, commands=list, request=list, found=object)

@@ -111,12 +111,13 @@ def _store(
     """Returns the writes of compaction rules."""
     if time < series.oldest():
         raise CommandError("ERR TSDB: Timestamp is older than retention")
-    is_new = time > series.last_time
+    is_late = time <= series.last_time and len(series.rules) > 0
+    old = series.clipped(series.find(time), time, time) if is_late else None
     try:
         series.add(time, value, policy)
     except Refusal:
         raise CommandError(_MIXED if policy > _LAST else _REFUSED) from None
-    commands = compact_sample(ctx, series, time, value, is_new) if series.rules else None
+    commands = compact_sample(ctx, series, time, value, old) if series.rules else None
     ctx.changed(series.name, event)
     return commands
 

@@ -2,8 +2,19 @@
 
 from __future__ import annotations
 
+from math import isfinite
+
 from starling.cluster.store.timeseries import words
-from starling.cluster.store.timeseries.aggregators import COUNT_NAN, TWA, Aggregate, bucket_end, bucket_start
+from starling.cluster.store.timeseries.aggregators import (
+    COUNT_NAN,
+    FIRST,
+    MAX,
+    MIN,
+    TWA,
+    Aggregate,
+    bucket_end,
+    bucket_start,
+)
 from starling.cluster.store.timeseries.reader import Reader
 
 
@@ -42,6 +53,24 @@ class Rule:
             rows = reader.rows(index, start, end)
             aggregate.add(rows, 0, len(rows) >> 4)
         return aggregate
+
+    def revise(self, reader: Reader, time: int, old: bytearray) -> bool:
+        """Replaces a row or none in the open bucket by the one now stored. Returns False if it cannot."""
+        state, code = self.aggregate, self.aggregate.code
+        if code == FIRST:
+            return reader.before(time, skips_nan=True)
+        row, removed, added = reader.read(time, time, 1, reverse=False), Aggregate(code), Aggregate(code)
+        removed.add(old, 0, len(old) >> 4)
+        added.add(row, 0, 1)
+        loses_low = code != MAX and removed.low <= state.low < added.low
+        loses_high = code != MIN and added.high < state.high <= removed.high
+        has_overflowed = state.has_overflowed or not isfinite(state.total + state.squares)
+        if self.weighs or removed.count > added.count or loses_low or loses_high or has_overflowed:
+            return False
+        state.count -= removed.count
+        state.total, state.squares = state.total - removed.total, state.squares - removed.squares
+        state.add(row, 0, 1)
+        return True
 
     def result(self, reader: Reader, start: int, aggregate: Aggregate) -> float:
         end = self.end_of(start)

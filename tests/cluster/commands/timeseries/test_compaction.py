@@ -133,3 +133,19 @@ def test_the_stream_leaves_out_a_bucket_that_the_same_write_puts_beyond_the_rete
     add(local, RAW, [(1, 1), (41, 2), (21, 3)])
     assert [time for time, _ in samples(local, SUMS)] == [20]
     assert replayed(local.written).call("DEBUG", "DIGEST") == local.call("DEBUG", "DIGEST")
+
+
+@pytest.mark.parametrize("aggregator", sorted(CODES.keys() - {b"twa"}))
+def test_late_samples_keep_what_retention_has_cut_from_a_bucket(local, aggregator):
+    link(local, aggregator=aggregator, duration=100)
+    local.call("TS.ALTER", RAW, "RETENTION", 10)
+    local.call("TS.CREATE", "whole", "DUPLICATE_POLICY", "LAST")
+    for key in (RAW, "whole"):
+        add(local, key, [(0, -50), (1, 70), (2, float("nan")), (90, 3), (95, 4), (92, 5)])
+        local.call("RESTORE", key, 0, local.call("DUMP", key), "REPLACE")
+        local.call("TS.INCRBY", key, 2, "TIMESTAMP", 95)
+        add(local, key, [(100, 1)])
+    add(local, RAW, [(91, 8)])  # The bucket is written by now.
+    wanted = samples(local, "whole", "AGGREGATION", aggregator, 100, end=99)
+    assert samples(local, SUMS) == [*map(pytest.approx, wanted)]
+    assert replayed(local.written).call("DEBUG", "DIGEST") == local.call("DEBUG", "DIGEST")
