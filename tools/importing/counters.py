@@ -14,10 +14,12 @@ from contextlib import closing
 from itertools import groupby
 from typing import Any, NamedTuple
 
+from starling.protocol.rdb.errors import quote_key
 from starling.tools.importing.writer import MayFail
 from starling.tools.lib.archives.writes import copy_database
 from starling.tools.lib.bulk.reading.feed import Feed
 from starling.tools.lib.client.connection import Client, ServerError, UnreachableError, checked, info, show
+from starling.tools.lib.console.output import say
 from starling.tools.lib.errors import AdminError
 from starling.tools.lib.nodes.keyspace import in_database
 
@@ -37,6 +39,7 @@ class Reading(NamedTuple):
     name: Name
     since_ms: int
     samples: dict[bytes, list[tuple[int, bytes]]]
+    retention_ms: int
 
 
 class Counters:
@@ -50,6 +53,7 @@ class Counters:
         self._readings: deque[Reading] = deque()
         self._history, self._read_ms = feed.replication_id, 0
         """The replication id, and a time on the source's clock, from before the readings."""
+        self._has_warned = False
 
     def mended(self, writes: Iterable[Write]) -> Iterator[Write]:
         """Passes on the writes while they are taken from the feed."""
@@ -84,7 +88,7 @@ class Counters:
         if self._history != self._feed.replication_id:  # They may have writes that a failover has lost.
             self._readings.clear()
         while self._readings and self._readings[0].offset <= offset:
-            _, name, since_ms, samples = self._readings.popleft()
+            _, name, since_ms, samples, _ = self._readings.popleft()
             for key, some in samples.items():
                 for timestamp, value in some:
                     yield name[0], [b"TS.ADD", key, b"%d" % timestamp, value, b"ON_DUPLICATE", b"LAST"]
@@ -124,7 +128,19 @@ class Counters:
             for reading, reply in zip(readings, replies, strict=True):
                 if isinstance(reply, list) and (samples := reading.samples.get(reading.name[1])):
                     known = {timestamp: float(value) for timestamp, value in reply}
+                    self._warn_of_gap(reading, max(known, default=reading.since_ms), samples[-1][0])
                     samples[:] = [each for each in samples if known.get(each[0]) != float(each[1])]
+
+    def _warn_of_gap(self, reading: Reading, known_ms: int, newest_ms: int) -> None:
+        """Samples that the source has dropped unread never reach the open buckets of the target's rules."""
+        has_rules = len(reading.samples) > 1
+        if has_rules and 0 < reading.retention_ms < newest_ms - known_ms and not self._has_warned:
+            self._has_warned = True
+            say(
+                f"warning: the import lags by more than the retention of {quote_key(reading.name[1])}, so "
+                "the open compaction buckets of such series may lack samples of TS.INCRBY and TS.DECRBY. "
+                "To avoid that, raise their RETENTION before an import"
+            )
 
 
 def _options_unless_timed(argv: list[bytes]) -> list[bytes] | None:
@@ -142,10 +158,11 @@ def _options_unless_timed(argv: list[bytes]) -> list[bytes] | None:
 
 def _read(source: Client, database: int, since: dict[bytes, int]) -> Iterator[Reading]:
     """Compactions are read too, because a short retention may have dropped the samples that they cover."""
-    described = in_database(source, database, [("TS.INFO", key) for key in since])
+    infos = in_database(source, database, [("TS.INFO", key) for key in since])
+    described = dict(zip(since, map(_fields, infos), strict=True))
     starts = {
-        key: {key: since_ms} | {rule[0]: max(0, since_ms - rule[1]) for rule in _rules(reply)}
-        for (key, since_ms), reply in zip(since.items(), described, strict=True)
+        key: {key: since_ms} | {rule[0]: max(0, since_ms - rule[1]) for rule in described[key][b"rules"]}
+        for key, since_ms in since.items()
     }
     requests = [
         request
@@ -163,13 +180,12 @@ def _read(source: Client, database: int, since: dict[bytes, int]) -> Iterator[Re
         if role[0] != b"master":
             raise UnreachableError(f"{show(source.address)} is no longer a primary")
         found = {name: some for name, some in zip(keys, ranges, strict=True) if isinstance(some, list)}
-        yield Reading(role[1], (database, key), since[key], found)
+        yield Reading(role[1], (database, key), since[key], found, described[key][b"retentionTime"])
 
 
-def _rules(described: Any) -> list[Any]:
+def _fields(described: Any) -> dict[bytes, Any]:
     if isinstance(described, ServerError):
         if described.code == "NOPERM":
             raise described
-        return []  # The key is gone, or is no series any more.
-    rules: list[Any] = dict(zip(described[::2], described[1::2], strict=True))[b"rules"]
-    return rules
+        return {b"rules": [], b"retentionTime": 0}  # The key is gone, or is no series any more.
+    return dict(zip(described[::2], described[1::2], strict=True))

@@ -42,6 +42,24 @@ def test_increments_get_the_times_that_they_have_on_the_source(launch):
         assert target.raw(*request.split()) == source.run(request) != b"*0\r\n"
 
 
+@pytest.mark.parametrize(
+    ("retention", "has_rule", "warnings"), [(100, True, 1), (100, False, 0), (10**13, True, 0), (0, True, 0)]
+)
+def test_it_warns_once_if_retention_has_overtaken_the_import(launch, capsys, retention, has_rule, warnings):
+    source = launch(STARLING)
+    feed = SimpleNamespace(address=("127.0.0.1", source.port), access=NO_AUTH, replication_id="a", offset=0)
+    counters = Counters(feed, time.monotonic())
+    source.run("TS.CREATE all", f"TS.CREATE hits RETENTION {retention}")
+    if has_rule:
+        source.run("TS.CREATERULE hits all AGGREGATION count 60000")
+    source.run("TS.INCRBY hits 1")
+    list(counters.mended([(0, b"TS.INCRBY hits 1".split())]))
+    counters.read()
+    for _ in range(2):
+        counters.drop_known(lambda _, requests: [[] for _ in requests])
+    assert capsys.readouterr().out.count("warning: the import lags") == warnings
+
+
 def test_a_rule_keeps_what_retention_has_dropped_from_its_open_bucket(launch):
     source, target = launch(STARLING), Local()
     feed = SimpleNamespace(address=("127.0.0.1", source.port), access=NO_AUTH, replication_id="a", offset=0)
