@@ -14,10 +14,10 @@ cdef bytes _WIDTHS
 )
 cpdef list encode(bytearray rows)
 @cython.locals(
-    limit=Py_ssize_t, padded=bytes, rows=bytearray, stream=Words, times=Integers, bits=Words, widths=_Bytes,
+    time=cython.longlong, value=word_t, rows=bytearray, stream=Words, times=Integers, bits=Words, widths=_Bytes,
     position=Py_ssize_t, interval=cython.longlong, width=int, trailing=int, at=Py_ssize_t, kind=int,
     change=cython.longlong, header=int,
 )
-cpdef bytearray decode(bytes data, Py_ssize_t count, long long time, word_t value)
+cdef bytearray _decode_step(bytes padded, Py_ssize_t limit, Py_ssize_t count, list state)
 @cython.locals(times=Integers, at=Py_ssize_t)
 cpdef bint ascends(bytearray rows) except -1

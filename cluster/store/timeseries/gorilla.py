@@ -11,11 +11,14 @@ Source: Pelkonen et al., "Gorilla: A Fast, Scalable, In-Memory Time Series Datab
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 from starling.cluster.store.timeseries import words
 from starling.protocol.rdb.errors import CorruptPayload
 
 _WIDTHS = b"\x00\x05\x08\x0b\x0f\x20\x40"
 _SAMPLE_BYTES_MAX = 19
+_STEP_SAMPLES = 1024
 _DAMAGED = "invalid time series: damaged chunk"
 
 
@@ -60,21 +63,30 @@ def encode(rows: bytearray) -> list[int | bytes]:
     ]
 
 
-def decode(data: bytes, count: int, time: int, value: int) -> bytearray:
-    """Takes untrusted data, and the first timestamp and value. The timestamps of the result ascend."""
-    limit = 8 * len(data)
-    if not 0 < count <= limit // 2 + 1:
+def decode(data: bytes, count: int, time: int, value: int) -> Iterator[bytearray]:
+    """Takes untrusted data, and the first timestamp and value. Yields rows whose timestamps ascend.
+
+    A row can be 64 times as large as its bits, so only a few are decoded at a time.
+    """
+    if count > 4 * len(data) + 1:
         raise CorruptPayload(_DAMAGED)
-    padded, rows = data + bytes(40 - len(data) % 8), words.unfilled(16 * count)
+    padded, state = data + bytes(40 - len(data) % 8), [time, value, 0, 0, 0, 32]
+    for done in range(0, count, _STEP_SAMPLES):
+        yield _decode_step(padded, 8 * len(data), min(count - done, _STEP_SAMPLES), state)
+
+
+def _decode_step(padded: bytes, limit: int, count: int, state: list[int]) -> bytearray:
+    """Continues from `state`, and updates it. The first step begins with the sample in the header."""
+    rows = words.unfilled(16 * count)
     stream, times, bits, widths = (
         words.as_words(padded),
         words.as_integers(rows),
         words.as_words(rows),
         _WIDTHS,
     )
+    time, value, position, interval, width, trailing = state
     times[0], bits[1] = time, value
-    position, interval, width, trailing = 0, 0, 0, 32
-    for at in range(2, 2 * count, 2):
+    for at in range(0 if position else 2, 2 * count, 2):
         kind = words.trailing_zeros(words.read_bits(stream, position, 6) ^ 127)
         position, change = position + min(kind + 1, 6), 0
         if kind:
@@ -97,6 +109,7 @@ def decode(data: bytes, count: int, time: int, value: int) -> bytearray:
         if position > limit:
             raise CorruptPayload(_DAMAGED)
         times[at], bits[at + 1] = time, value
+    state[:] = time, value, position, interval, width, trailing
     return rows
 
 

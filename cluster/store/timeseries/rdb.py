@@ -5,7 +5,7 @@ Unlike that module, DUMP includes the rules and their open buckets, because migr
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from sys import float_info
 from typing import Any
 
@@ -120,7 +120,7 @@ def loader(version: int) -> Loading[TimeSeries]:
     series.labels, series.rules = tuple(labels), tuple(rules)
     _check(len({name, *(rule.destination for rule in rules)}) > len(rules), "a destination is repeated")
     for _ in range(*(yield from _take("t"))):
-        if rows := (yield from _load_chunk(series.compresses)):
+        for rows in (yield from _load_chunk(series.compresses)):
             _check(time_at(rows, 0) > series.last_time, "samples are out of order")
             series.extend(rows)
             handle_signals()
@@ -133,15 +133,15 @@ def loader(version: int) -> Loading[TimeSeries]:
     return TimeSeries(series)
 
 
-def _load_chunk(is_compressed: bool) -> Loading[bytearray]:
+def _load_chunk(is_compressed: bool) -> Loading[Iterable[bytearray]]:
     if is_compressed:
         _, count, _, value, time, *_, data = yield from _take("itiiiiiiiis")
         _check(len(data) <= _CHUNK_BYTES_MAX and (time <= _TIME_MAX or not count), "damaged chunk")
-        return gorilla.decode(data, count, time, value) if count else bytearray()
+        return gorilla.decode(data, count, time, value)
     _, count, _, data = yield from _take("itis")
     rows = bytearray(data[: 16 * min(count, len(data))])
     _check(len(rows) == 16 * count and gorilla.ascends(rows), "damaged chunk")
-    return rows
+    return [rows] if rows else []
 
 
 def _load_rule() -> Loading[Rule]:

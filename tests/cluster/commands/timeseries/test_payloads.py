@@ -1,9 +1,12 @@
 """Time series in RESTORE payloads, and as commands."""
 
+import tracemalloc
 from random import Random
+from struct import pack
 
 import pytest
 
+from starling.cluster.store.timeseries import gorilla
 from starling.cluster.store.timeseries.aggregators import CODES
 from starling.cluster.store.timeseries.rdb import save
 from starling.protocol.resp.types import OK
@@ -89,3 +92,29 @@ def test_reloads_change_no_answer(seed):
             assert reloaded.call("RESTORE", key, 0, payload, "REPLACE") == OK
     digests = {node.call("DEBUG", "DIGEST") for node in (kept, reloaded, replayed(kept.written))}
     assert len(digests) == 1
+
+
+@pytest.mark.no_shadow("memory is measured")
+def test_a_large_chunk_is_not_expanded_at_once(local):
+    count = 30_000
+    options = [b"k", 0, 4096, 2, 0, 0.0, count, 0, 0, 0, 0.0, 0, 0]
+    data = b"\x05" + bytes(count // 4 + 8)  # The interval becomes 1, and then nothing changes.
+    fields = [*options, 1, len(data), count, 0, 0, 0, 0, 0, 0, 32, 32, data]
+    payload = module_payload(b"TSDB-TYPE", 8, fields)
+    local.call("RESTORE", "first", 0, payload)  # This imports modules.
+    tracemalloc.start()
+    try:
+        assert local.call("RESTORE", "k", 0, payload) == OK
+        assert tracemalloc.get_traced_memory()[1] < 16 * count
+    finally:
+        tracemalloc.stop()
+    assert samples(local, "k") == [(time, 0) for time in range(count)]
+
+
+def test_a_chunk_is_decoded_across_its_steps():
+    random, rows = Random(0), bytearray()
+    for at in range(2 * 1024 + 2):
+        rows += pack("=qd", 100 * at + random.randrange(3), random.randrange(1000) / 8)
+    for count in (1, 2, 1024, 1025, 1026, 2050):
+        _, _, _, value, time, *_, data = gorilla.encode(rows[: 16 * count])
+        assert b"".join(gorilla.decode(data, count, time, value)) == rows[: 16 * count]
