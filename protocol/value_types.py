@@ -156,6 +156,9 @@ class DeclaredValue:
     def set_key(self, key: bytes, *, keeps_links: bool) -> None:
         """Takes the key at which RENAME (`keeps_links`), COPY or RESTORE stores the value."""
 
+    def drop_links(self) -> None:
+        """Forgets all linked_keys()."""
+
     def linked_keys(self) -> list[bytes]:
         """Returns the keys that the value names, and that must stay in its slot and database."""
         return []

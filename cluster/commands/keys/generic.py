@@ -232,6 +232,7 @@ def _copy(ctx: Context, key: bytes, new: bytes, args: tuple[bytes, ...]) -> int:
         return 0
     duplicate = _duplicate(value_in(entry))
     if isinstance(duplicate, DeclaredValue):
+        duplicate.drop_links()  # A copy in another database may have the same name.
         duplicate.set_key(new, keeps_links=False)
     old_type = overwritten_type(ctx, target, new)
     target.delete(new)

@@ -143,6 +143,9 @@ class TimeSeries(DeclaredValue):
             [] if series.source is None else [series.source]
         )
 
+    def drop_links(self) -> None:
+        self.root.rules, self.root.source = (), None
+
     def rename_link(self, old: bytes, new: bytes) -> list[bytes] | None:
         series = self.root
         rule = series.rule_for(old)

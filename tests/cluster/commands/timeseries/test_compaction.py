@@ -64,6 +64,15 @@ def test_rename_keeps_a_rule_and_copies_have_none(local):
     assert samples(local, "b") == [(0, 2)] and info(local, "b")["sourceKey"] == b"a"
 
 
+def test_copies_of_the_same_names_in_another_database_have_no_rule(local):
+    link(local)
+    assert [local.call("COPY", key, key, "DB", 1) for key in (RAW, SUMS)] == [1, 1]
+    assert info(local, RAW)["rules"]
+    local.call("SELECT", 1)
+    add(local, RAW, [(1, 2), (10, 1)])
+    assert info(local, RAW)["rules"] == samples(local, SUMS) == []
+
+
 def test_a_rule_ends_with_its_destination(local):
     link(local)
     local.call("DEL", SUMS)
