@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from math import isfinite
+from math import isfinite, nan
 
 from starling.cluster.store.timeseries import words
 from starling.cluster.store.timeseries.aggregators import (
@@ -16,6 +16,7 @@ from starling.cluster.store.timeseries.aggregators import (
     bucket_start,
 )
 from starling.cluster.store.timeseries.reader import Reader
+from starling.cluster.store.timeseries.samples import value_at
 
 
 class Rule:
@@ -58,7 +59,7 @@ class Rule:
         """Replaces a row or none in the open bucket by the one now stored. Returns False if it cannot."""
         state, code = self.aggregate, self.aggregate.code
         if code == FIRST:
-            return reader.before(time, skips_nan=True)
+            return reader.before(time, skips_nan=True) or self._is_first_cut(reader, time, old)
         row, removed, added = reader.read(time, time, 1, reverse=False), Aggregate(code), Aggregate(code)
         removed.add(old, 0, len(old) >> 4)
         added.add(row, 0, 1)
@@ -71,6 +72,13 @@ class Rule:
         state.total, state.squares = state.total - removed.total, state.squares - removed.squares
         state.add(row, 0, 1)
         return True
+
+    def _is_first_cut(self, reader: Reader, time: int, old: bytearray) -> bool:
+        """RDB files lack the first sample's timestamp. It is gone if the earliest one had another value."""
+        earliest = value_at(old, 0) if old else nan
+        if earliest != earliest and reader.after(time, skips_nan=True):
+            earliest = reader.value
+        return earliest != self.aggregate.value
 
     def result(self, reader: Reader, start: int, aggregate: Aggregate) -> float:
         end = self.end_of(start)

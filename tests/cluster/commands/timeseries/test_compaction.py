@@ -73,6 +73,14 @@ def test_copies_of_the_same_names_in_another_database_have_no_rule(local):
     assert info(local, RAW)["rules"] == samples(local, SUMS) == []
 
 
+@pytest.mark.parametrize("late", [80, 79])
+def test_a_late_sample_does_not_replace_a_first_one_that_retention_has_cut(local, late):
+    local.call("TS.CREATE", RAW, "RETENTION", 10, "DUPLICATE_POLICY", "LAST")
+    link(local, RAW, SUMS, "first", 100)
+    add(local, RAW, [(1, 5), (80, 6), (late, 7), (100, 8)])
+    assert samples(local, SUMS) == [(0, 5)]
+
+
 def test_a_rule_ends_with_its_destination(local):
     link(local)
     local.call("DEL", SUMS)
