@@ -153,10 +153,6 @@ class DeclaredValue:
         """Whether the value may have more than `size` bytes."""
         return not isinstance(self.root, bytes) or len(self.root) > size
 
-    def broken_limit(self) -> str | None:
-        """Describes a limit of its type's commands that the value exceeds, for a client's RESTORE."""
-        return None
-
     def set_key(self, key: bytes, *, keeps_links: bool) -> None:
         """Takes the key at which RENAME (`keeps_links`), COPY or RESTORE stores the value."""
 

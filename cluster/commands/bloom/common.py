@@ -7,10 +7,11 @@ from starling.cluster.commands.tokens import int64_between
 from starling.cluster.server.context import Context
 from starling.cluster.session.session import Kind
 from starling.cluster.spec.errors import CommandError
-from starling.cluster.store.bloom.limits import DEPTH_MAX
 from starling.protocol.resp.types import MapReply, Reply, Status
 
 _PRIMARY = Kind.PRIMARY
+_DEPTH_MAX = 4096
+"""Each item takes time in proportion to the depth, and more rows than this add no accuracy."""
 
 
 def is_client(ctx: Context) -> bool:
@@ -24,8 +25,8 @@ def wrong_arity(ctx: Context) -> CommandError:
 
 def parse_depth(ctx: Context, text: bytes, message: str) -> int:
     depth = int64_between(text, 1, 0x7FFFFFFFFFFFFFFF, message)
-    if depth > DEPTH_MAX and is_client(ctx):
-        raise CommandError(f"{message}: the maximum is {DEPTH_MAX}")
+    if depth > _DEPTH_MAX and is_client(ctx):
+        raise CommandError(f"{message}: the maximum is {_DEPTH_MAX}")
     return depth
 
 

@@ -1,6 +1,6 @@
 cimport cython
 
-from starling.cluster.commands.bloom.common cimport is_client, zeroed
+from starling.cluster.commands.bloom.common cimport zeroed
 from starling.cluster.commands.cuckoo.reads cimport existing
 from starling.cluster.commands.new_values cimport create_key
 from starling.cluster.commands.tokens cimport int64

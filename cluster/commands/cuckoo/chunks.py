@@ -5,13 +5,12 @@ The first chunk is the header. Any other is within one layer. Its iterator is 1 
 
 from __future__ import annotations
 
-from starling.cluster.commands.bloom.common import is_client, zeroed
+from starling.cluster.commands.bloom.common import zeroed
 from starling.cluster.commands.cuckoo.reads import existing
 from starling.cluster.commands.new_values import create_key
 from starling.cluster.commands.tokens import int64
 from starling.cluster.server.context import Context
 from starling.cluster.spec.errors import CommandError
-from starling.cluster.store.bloom.limits import CLIENT_LAYERS_MAX
 from starling.cluster.store.cuckoo.value_type import HEADER, CuckooFilter, Header, header_of
 from starling.protocol.resp.types import OK, Reply
 
@@ -58,7 +57,7 @@ def _create(ctx: Context, key: bytes, chunk: bytes) -> None:
     if len(chunk) != HEADER.size:
         raise CommandError("Invalid header")
     header = Header(*HEADER.unpack(chunk))
-    if not header.is_valid() or (header.layers > CLIENT_LAYERS_MAX and is_client(ctx)):
+    if not header.is_valid():
         raise CommandError("Couldn't create filter!")
     create_key(ctx, key, header.filter_with(zeroed(ctx, 0, header.layer_sizes())))
 

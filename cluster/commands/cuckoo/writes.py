@@ -8,7 +8,6 @@ from starling.cluster.commands.new_values import create_key
 from starling.cluster.commands.tokens import int64, is_option
 from starling.cluster.server.context import Context
 from starling.cluster.spec.errors import CommandError
-from starling.cluster.store.bloom.limits import CLIENT_LAYERS_MAX
 from starling.cluster.store.cuckoo.table import Table
 from starling.cluster.store.cuckoo.value_type import (
     BUCKET_SIZE,
@@ -26,6 +25,8 @@ from starling.protocol.resp.types import OK, Reply
 _CAPACITY = 1024
 _LAYERS_TO_ADD = 32
 """As in RedisBloom, a filter with this many layers refuses requests that add. One request may exceed it."""
+_LAYERS_IN_REQUEST = 1024
+"""Each item searches all layers, and a repeated item adds one for every few occurrences."""
 _ADDED, _PRESENT, _FULL = 1, 0, -1
 _TOO_SMALL = "Capacity must be at least (BucketSize * 2)"
 _TOO_MANY_LAYERS = "Maximum expansions reached"
@@ -131,7 +132,7 @@ def _add(ctx: Context, table: Table, item: bytes, if_absent: bool) -> int:
     while not table.add(item):
         if not table.expansion:
             return _FULL
-        if len(table.layers) >= (CLIENT_LAYERS_MAX if is_client(ctx) else LAYERS_MAX):
+        if len(table.layers) >= (_LAYERS_IN_REQUEST if is_client(ctx) else LAYERS_MAX):
             raise CommandError(_TOO_MANY_LAYERS)
         table.layers += zeroed(ctx, table.size(), [len(table.layers[-1]) * table.expansion])
     return _ADDED

@@ -244,7 +244,7 @@ def _value(ctx: Context, key: bytes, payload: bytes) -> Value:
     try:
         if payload.startswith(_MODULE_VALUE) and not repairs:
             _check_size(ctx, key, payload, relaxed)
-        value = restore(payload, ctx.server.options, not ctx.server.faults.skips_checksums, repairs, relaxed)
+        return restore(payload, ctx.server.options, not ctx.server.faults.skips_checksums, repairs, relaxed)
     except BadFooter:
         raise CommandError("ERR DUMP payload version or checksum are wrong") from None
     except UnsupportedType as refusal:
@@ -253,9 +253,6 @@ def _value(ctx: Context, key: bytes, payload: bytes) -> Value:
         ) from None
     except CorruptPayload:
         raise CommandError("ERR Bad data format") from None
-    if not repairs and isinstance(value, DeclaredValue) and (problem := value.broken_limit()):
-        raise CommandError(f"ERR Bad data format: key {quote_key(key)} has an {problem}")
-    return value
 
 
 def _check_size(ctx: Context, key: bytes, payload: bytes, relaxed: bool) -> None:

@@ -5,7 +5,6 @@ from __future__ import annotations
 from hashlib import sha1
 
 from starling.cluster.store.bloom.allocations import allocations
-from starling.cluster.store.bloom.limits import DEPTH_MAX, excess
 from starling.cluster.store.cms.counters import Counters
 from starling.protocol.rdb.errors import CorruptPayload
 from starling.protocol.rdb.module_data import Field
@@ -17,9 +16,6 @@ class CountMinSketch(DeclaredValue):
 
     def __init__(self, counters: Counters) -> None:
         self.root: Counters = counters
-
-    def broken_limit(self) -> str | None:
-        return excess("depth", self.root.depth, DEPTH_MAX)
 
     def exceeds(self, size: int) -> bool:
         return len(self.root.cells) > size

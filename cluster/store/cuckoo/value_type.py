@@ -8,7 +8,6 @@ from struct import Struct
 from typing import Final, NamedTuple
 
 from starling.cluster.store.bloom.allocations import allocations
-from starling.cluster.store.bloom.limits import CLIENT_LAYERS_MAX, excess
 from starling.cluster.store.cuckoo.table import Table
 from starling.protocol.rdb.errors import CorruptPayload
 from starling.protocol.rdb.module_data import Field, SavedField
@@ -62,9 +61,6 @@ class CuckooFilter(DeclaredValue):
 
     def __len__(self) -> int:
         return len(self.root.layers) or 1
-
-    def broken_limit(self) -> str | None:
-        return excess("number of sub-filters", len(self.root.layers), CLIENT_LAYERS_MAX)
 
     def exceeds(self, size: int) -> bool:
         return self.root.size() > size

@@ -12,7 +12,6 @@ from sys import getsizeof
 from typing import Final
 
 from starling.cluster.store.bloom.allocations import allocations
-from starling.cluster.store.bloom.limits import DEPTH_MAX, excess
 from starling.cluster.store.topk.ranking import Ranking
 from starling.protocol.rdb.errors import CorruptPayload
 from starling.protocol.rdb.module_data import Field, SavedField, as_double
@@ -31,9 +30,6 @@ class TopK(DeclaredValue):
 
     def __len__(self) -> int:
         return len(self.root.items) or 1
-
-    def broken_limit(self) -> str | None:
-        return excess("depth", self.root.depth, DEPTH_MAX)
 
     def exceeds(self, size: int) -> bool:
         size -= len(self.root.buckets) + len(self.root.items) * ENTRY_BYTES

@@ -6,7 +6,6 @@ from random import Random
 import pytest
 
 from starling.cluster.session.session import Kind
-from starling.cluster.store.cuckoo.value_type import HEADER
 from starling.protocol.resp.types import OK
 from tests.support.types import GENERATORS
 
@@ -119,24 +118,3 @@ def test_a_damaged_value_that_is_accepted_stays_usable_and_loadable(local, group
             local.call("DEL", key)
     assert 50 < accepted < 280 * len(forms)
     assert not [text for level, text in local.host.lines if level == "warning"]
-
-
-@pytest.mark.no_shadow("a primary's stream is not propagated again")
-@pytest.mark.parametrize(
-    "argv",
-    [
-        ["CMS.INITBYDIM", "k", 1, 4097],
-        ["TOPK.RESERVE", "k", 1, 1, 4097, "0.9"],
-        ["CF.LOADCHUNK", "k", 1, HEADER.pack(1, 2, 0, 1025, 2, 20, 1)],
-    ],
-    ids=lambda argv: argv[0],
-)
-def test_only_another_node_can_send_a_sketch_that_makes_commands_slow(local, argv):
-    assert local.call(*argv) != OK
-    kind, local.session.kind = local.session.kind, Kind.PRIMARY
-    assert local.call(*argv) == OK
-    payload = local.call("DUMP", "k")
-    assert local.call("RESTORE", "replicated", 0, payload) == OK
-    local.session.kind = kind
-    assert b"the maximum is" in local.call("RESTORE", "restored", 0, payload)
-    assert local.call("RESTORE-ASKING", "migrated", 0, payload) == OK
