@@ -83,7 +83,8 @@ def test_only_complete_sections_are_written(tmp_path: Path, monkeypatch: pytest.
     text = page.read_text()
     assert text.startswith("before\n") and text.endswith("\nafter\n") and "\nold\n" not in text
     assert "| 1 | 2.00 | 2.00 | PING |\n" in text
-    assert page.with_suffix(".csv").read_text().count(",ping,us,2.00,4.00,,2.00,") == len(WORKLOADS) - 6
+    complete = sum(not each.is_optional for each in WORKLOADS.values())
+    assert page.with_suffix(".csv").read_text().count(",ping,us,2.00,4.00,,2.00,") == complete
     assert main(["bench", "--only", "waits", "--write", str(page)]) == 0
     assert page.read_text() == text
     page.with_suffix(".svg").unlink()
