@@ -11,6 +11,7 @@ from itertools import batched
 
 from starling.tools.bench.harness.peers import with_newest_redis
 from starling.tools.bench.harness.results import Plan, Rows
+from starling.tools.bench.harness.servers import Program
 from starling.tools.bench.workloads.cases import Case, on, repeated
 from starling.tools.bench.workloads.cpu import run_cases
 from starling.tools.bench.workloads.datasets import Dataset, Request, scramble
@@ -95,7 +96,8 @@ def ids() -> list[str]:
 
 def run(plan: Plan) -> Rows:
     """Measures the selected rows. Those of memory have `plan.keys` elements."""
-    plan = replace(plan, programs=with_newest_redis(plan.programs, (8, 8))[0])
+    *builds, redis = with_newest_redis(plan.programs, (8, 8))[0]
+    plan = replace(plan, programs=[*builds, Program("Redis", redis.command)])
     yield from run_cases(plan, CASES)
     sized = {row_id: replace(data, keys=max(plan.keys // data.size, 1)) for row_id, data in _SHAPES.items()}
     yield from measure_shapes(plan, sized)
