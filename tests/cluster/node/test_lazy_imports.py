@@ -18,7 +18,11 @@ from starling.cluster.node import process
 process.OsWorld.run = lambda _: os._exit(print("modules:", *sys.modules, flush=True) or 0)
 process.main(sys.argv[1:])
 """
-ON_DEMAND = ("starling.cluster.search.", "starling.cluster.node.monitoring.http")
+ON_DEMAND = (
+    "starling.cluster.search.",
+    "starling.cluster.commands.timeseries.",
+    "starling.cluster.node.monitoring.http",
+)
 
 
 def loaded_modules(tmp_path, *args):
@@ -34,7 +38,7 @@ def test_a_standalone_node_does_not_load_the_cluster(tmp_path):
 
 
 @pytest.mark.parametrize("unsharded", ["yes", "no"])
-def test_a_cluster_node_postpones_only_search_and_the_metrics(tmp_path, unsharded):
+def test_a_cluster_node_postpones_only_search_types_and_the_metrics(tmp_path, unsharded):
     options = "--cluster-enabled", "yes", "--cluster-unsharded", unsharded, "--cluster-seeds", "127.0.0.1:1"
     loaded = loaded_modules(tmp_path, *options)
     texts = (path.read_text() for path in (ROOT / "cluster").rglob("*.py"))

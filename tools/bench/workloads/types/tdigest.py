@@ -59,7 +59,7 @@ CASES = [
         Case("tdigest.reset", "TDIGEST.RESET $tmp", "DEL $tmp", "TDIGEST.MERGE $tmp 1 $key"),
         Case("tdigest.add", "TDIGEST.ADD $key $new", alters=True),
         Case("tdigest.add:ten", f"TDIGEST.ADD $key {repeated('$new', 10)}", alters=True),
-        Case("tdigest.add+quantile", f"TDIGEST.ADD $key $new; {_QUANTILES}", alters=True),
+        Case("tdigest.add:quantile", f"TDIGEST.ADD $key $new; {_QUANTILES}", alters=True),
     ),
     *on(_SMALL, Case("tdigest.create", "TDIGEST.CREATE $tmp", "DEL $tmp")),
 ]
