@@ -33,7 +33,7 @@ PLATFORM_SPECIFIC = re.compile(
         ]
     )
 )
-PORTABLE_HEADERS = {"Python.h", "dlfcn.h", "math.h", "time.h"}
+PORTABLE_HEADERS = {"Python.h", "dlfcn.h", "math.h", "string.h", "time.h", "wchar.h"}
 
 
 def sources(pattern: str) -> list[Path]:

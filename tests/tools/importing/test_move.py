@@ -126,7 +126,7 @@ def test_one_server_is_split_into_shards(launch, new, move, before):
     primary, replica = servers = [launch("redis-8.8", config="") for _ in range(2)]
     fill(primary, "redis-8.8")
     primary.run("SELECT 3", "FLUSHDB", "SELECT 0", "SET moved 1", "MOVE moved 1", "SWAPDB 1 1")
-    primary.do("ARGET", "absent", 0)
+    primary.do("VCARD", "absent")
     primary.run("MGET a b")
     replica.replicate(primary)
     writes = "MSET a 1 b 2 c 3 d 4", "MULTI", "INCR a", "INCR b", "EXEC", "DEL c d", "MSETNX e 1 f 2"
@@ -135,7 +135,7 @@ def test_one_server_is_split_into_shards(launch, new, move, before):
     before(COPYING, lambda: primary.run(*writes))
     output = move(Side(servers))
     refused = re.search("would refuse: .*", output)[0]
-    assert "ARGET (1 call)" in refused and "SWAPDB" in refused and not re.search(r"\bMOVE", refused)
+    assert "VCARD (1 call)" in refused and "SWAPDB" in refused and not re.search(r"\bMOVE", refused)
     assert re.search("share a slot.*MGET", output)
     assert_moved(Side(servers), new, databases=DATABASES)
     replica.run("REPLICAOF NO ONE")

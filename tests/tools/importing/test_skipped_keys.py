@@ -14,9 +14,7 @@ pytestmark = pytest.mark.e2e
 def test_an_import_can_skip_such_keys(launch, tmp_path, monkeypatch, starling):
     monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
     peer, vector = launch("redis-8.8"), "VADD {} VALUES 2 1 2 e".format
-    peer.run(
-        "MSET kept 1 renamed 1 copied 1 restored 1", "ARINSERT odd text", *map(vector, ("a", "b", "c", "d"))
-    )
+    peer.run("MSET kept 1 renamed 1 copied 1 restored 1", *map(vector, ("odd", "a", "b", "c", "d")))
     catch_up = Copy.catch_up
 
     def after_writes(self, drain):
