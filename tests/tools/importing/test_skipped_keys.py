@@ -7,6 +7,7 @@ import redis
 
 from starling.testing import Cluster
 from starling.tools.importing.copying import Copy
+from starling.tools.importing.skipped_keys import SkippedKeys
 
 pytestmark = pytest.mark.e2e
 
@@ -19,7 +20,7 @@ def test_an_import_can_skip_such_keys(launch, tmp_path, monkeypatch, starling):
 
     def after_writes(self, drain):
         monkeypatch.setattr(Copy, "catch_up", catch_up)
-        peer.run(vector("new"), "EXPIRE new 600", "RENAME a renamed", "COPY odd copied REPLACE", "DEL b")
+        peer.run(vector("new"), "EXPIRE new 600", "RENAME a renamed", "DEL copied", vector("copied"), "DEL b")
         peer.run("VREM c e", "RPUSH c x", "RENAME c list", "MOVE d 1", "SET d 1")
         with redis.Redis(port=peer.port) as client:
             client.restore("restored", 0, client.dump("new"), replace=True)
@@ -39,3 +40,12 @@ def test_an_import_can_skip_such_keys(launch, tmp_path, monkeypatch, starling):
     with redis.Redis(port=other.port) as client:
         assert sorted(client.keys()) == [b"copied", b"new", b"odd", b"renamed", b"restored"]
         assert client.ttl("new") > 0 and client.info("keyspace")["db1"]["keys"] == 1
+
+
+def test_a_copy_of_a_skipped_key_is_skipped():
+    """Redis cannot copy a vector set, but it can copy the keys of some modules."""
+    skipped = SkippedKeys()
+    skipped.names.add((0, b"odd"))
+    writes = [(0, [b"COPY", b"odd", b"copied", b"REPLACE"])]
+    assert [*skipped.filtered(writes, frozenset())] == [(0, [b"DEL", b"copied"])]
+    assert skipped.names == {(0, b"odd"), (0, b"copied")}
