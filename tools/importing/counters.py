@@ -70,7 +70,7 @@ class Counters:
             yield database, argv
 
     def _follow(self, name: bytes, database: int, argv: list[bytes]) -> None:
-        """An incomplete series has got another name. To read a name in vain does no harm."""
+        """Follows an incomplete series to its new key. Reading a key that has no series is harmless."""
         if name == b"SWAPDB":
             carried = {(int(index), key) for _, key in self._incomplete for index in argv[1:]}
         elif (database, argv[1]) not in self._incomplete:
